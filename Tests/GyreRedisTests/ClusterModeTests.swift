@@ -180,13 +180,16 @@ struct ClusterModeTests {
         let first = try self.ask(0, "SCAN 0 COUNT 3")
         let cursor = first.split(separator: " ")[2]
         try #require(cursor != "0")
-        try self.cluster.beginLeaving(0)
-        try self.cluster.wait(.milliseconds(600))
-        let keys = Self.keys(in: first) + Self.keys(in: try self.ask(0, "SCAN \(cursor) COUNT 1000"))
-        #expect(keys.count == Self.keyCount && Set(keys).count == Self.keyCount)
+        try self.cluster.kill(0)
+        try self.cluster.wait(.milliseconds(100))
+        for node in 1..<4 {
+            let rest = try self.ask(node, "SCAN \(cursor) COUNT 1000")
+            let keys = Self.keys(in: first) + Self.keys(in: rest)
+            #expect(keys.count == Self.keyCount && Set(keys).count == Self.keyCount, "\(first) \(rest)")
+        }
     }
 
-    @Test func plainClientsAndScriptsCanSeeTheWholeDatabase() throws {
+    @Test func plainClientsCanSeeTheWholeDatabase() throws {
         try converse(
             """
             DBSIZE | KEYS * | SCAN 0 | SCAN x -> :0 *0 *2 $1 0 *0 -ERR invalid cursor
@@ -195,7 +198,6 @@ struct ClusterModeTests {
             MSET a 1 b 2 | SELECT 1 | READONLY | READWRITE | ASKING -> +OK +OK +OK +OK +OK
             CLUSTER KEYSLOT 123456789 | CLUSTER KEYSLOT a{123456789}b -> :12739 :12739
             """, in: self.cluster, on: self.cluster.connect(2))
-        #expect(try self.ask(2, "EVAL 'DBSIZE' 0").hasSuffix(":14"))
         #expect(try self.ask(2, "HELLO").contains("$4 mode $7 cluster"))
         for host in 1...20 {
             let connection = self.cluster.connect(2)

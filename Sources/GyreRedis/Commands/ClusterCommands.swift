@@ -4,10 +4,11 @@ import NIOCore
 
 /// The commands with which Redis Cluster clients discover the nodes (docs/using/cluster-clients.md).
 enum ClusterCommands {
-    static let cluster = Command.client("cluster", arity: -2, [.anytime, .container], run: Self.run)
+    static let cluster = Command.client("cluster", arity: -2, .container, run: Self.run)
 
     static let connectionCommands: [Command] = [
-        Self.accepted("readonly"), Self.accepted("readwrite"), Self.accepted("asking"),
+        Self.accepted("readonly", [.anytime, .fast]), Self.accepted("readwrite", [.anytime, .fast]),
+        Self.accepted("asking", .fast),
         .client("gyre.standalone", arity: 1, [.noScript, .anytime, .fast]) { _, client in
             client.state.cluster.isStandalone = true
             return .ok
@@ -17,8 +18,8 @@ enum ClusterCommands {
     private static let disabled = ReplyError("ERR This instance has cluster support disabled")
 
     /// Every node serves every key, so these commands have nothing to change.
-    private static func accepted(_ name: String) -> Command {
-        .client(name, arity: 1, [.anytime, .fast]) { _, client in
+    private static func accepted(_ name: String, _ flags: Command.Flags) -> Command {
+        .client(name, arity: 1, flags) { _, client in
             guard client.state.cluster.isOffered else { throw Self.disabled }
             return .ok
         }

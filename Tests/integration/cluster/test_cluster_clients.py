@@ -109,6 +109,7 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
         assert_each_key_once(python)
         assert valkey.dbsize() == len(KEYS)
         assert glide_scan(valkey) == KEYS
+        assert survivor.client()("EVAL", "return redis.call('DBSIZE')", 0) == len(KEYS)
 
         assert sorted(set(glide_scan(valkey, after_first_page=victim.kill))) == KEYS
         agreed_map(nodes)
