@@ -145,7 +145,8 @@ package enum NodeEvent: Hashable, Sendable {
     /// A write of a client of this node, or of another region, was acknowledged. Reported for lists and sorted sets, and after `NodeInput.notify` for all.
     indirect case changed(Change)
     /// The local record of a key has changed, and now has this digest. Reported after `NodeInput.reportStored`.
-    case stored(ObjectName, digest: UInt64)
+    /// `unindexedExpiry` is when a key with siblings expires, which no `expired` event may follow.
+    case stored(ObjectName, digest: UInt64, unindexedExpiry: WallTime?)
     /// News of another region, for people.
     indirect case region(String, String)
     /// A region was linked or removed, or an attempt to link one has ended.

@@ -69,7 +69,8 @@ extension NodeShell {
         case .published(let channel, let message): self.redis.publishInRegion(message, on: channel)
         case .collecting(let marks): self.redis.onCollecting(marks)
         case .expired(let names): self.redis.onExpired(names)
-        case .stored(let name, let digest): self.redis.onStored(name, digest: digest)
+        case .stored(let name, let digest, let expiry):
+            self.redis.onStored(name, digest: digest, unindexedExpiry: expiry)
         case .changed(let change): self.redis.onChange(change)
         case .slow(let slow):
             self.notice("slow request", self.metadata(of: slow))

@@ -35,6 +35,15 @@ extension Node {
         self.notices.reportsStored = isOn
     }
 
+    mutating func reportStored(_ change: RecordChange, of name: ObjectName) {
+        let footprint = change.footprints.new
+        // The index of expiries has only the earliest one among siblings.
+        let end = self.mergesByRules(in: name.bucket) ? footprint.endByRules : footprint.end
+        let isUnindexed = footprint.hasMixedEnds && end != .max && end > self.now.wall.milliseconds
+        let expiry = isUnindexed ? WallTime(milliseconds: end) : nil
+        self.event(.stored(name, digest: change.after.rawValue, unindexedExpiry: expiry))
+    }
+
     /// Skips the keys that have expired while no notices were wanted.
     private mutating func beginExpiryNotices() {
         guard !self.notices.areWanted(at: self.now.instant) else { return }

@@ -23,8 +23,8 @@ final class ChangeReporter {
     private static let lease = TimeSpan.seconds(10)
     /// Events are collected until the end of the turn, or until they have this size.
     private static let reportBytesMax = 32 << 10
-    /// The most hashes whose next field expiry is scheduled. Any other is reported as soon as it is read.
-    private static let hashesMax = 65_536
+    /// The most keys with a scheduled expiry. Any other is reported at once.
+    private static let expiriesMax = 65_536
     /// The fields of a larger hash are scanned at most once in this time.
     private static let largeHashBytes = 64 << 10
     private static let scanPauseMilliseconds: UInt64 = 1_000
@@ -36,7 +36,7 @@ final class ChangeReporter {
     private var isActive = false
     private var pending: [TrackingEvent] = []
     private var pendingBytes = 0
-    private var fieldExpiries = ExpirySchedule()
+    private var expiries = ExpirySchedule()
     private var scans: [ObjectName: Scan] = [:]
     private var scanBytes: Reservation
 
@@ -75,8 +75,8 @@ final class ChangeReporter {
         guard self.isActive else { return }
         self.streams.removeAll { $0.expiresAt <= now }
         self.review()
-        guard !self.fieldExpiries.isEmpty else { return }
-        for name in self.fieldExpiries.takeDue(at: self.service.host.clusterTime.milliseconds) {
+        guard !self.expiries.isEmpty else { return }
+        for name in self.expiries.takeDue(at: self.service.host.clusterTime.milliseconds) {
             self.scans[name] = nil
             self.scanBytes.bytes -= Self.scanBytes(of: name)
             self.report(.expired(name))
@@ -93,7 +93,7 @@ final class ChangeReporter {
             self.service.executor.onExpiringFields = { [unowned self] in self.onUse($0) }
         } else {
             self.service.executor.onExpiringFields = nil
-            self.fieldExpiries = ExpirySchedule()
+            self.expiries = ExpirySchedule()
             self.scans = [:]
             self.scanBytes.bytes = 0
         }
@@ -131,7 +131,7 @@ final class ChangeReporter {
         self.service.send(message.encoded, on: .tracking, to: stream.node)
     }
 
-    // MARK: - Hash fields
+    // MARK: - Expiries that the node's index lacks
 
     /// Nothing is written when a field expires, so each node reports that for the hashes that it has read or
     /// written.
@@ -142,26 +142,27 @@ final class ChangeReporter {
             let nextScan = scan.time + Self.scanPauseMilliseconds
             // A large hash that keeps changing is invalidated once more instead of being scanned for every command.
             if isLarge, key.now < nextScan {
-                return self.scheduleFieldExpiry(of: key.name, at: nextScan)
+                return self.scheduleExpiry(of: key.name, at: nextScan)
             }
         }
         // The scan of a large hash is remembered even if its expiries have all passed.
         guard let expiry = key.nextFieldExpiry ?? (isLarge ? key.now + Self.idleScanMilliseconds : nil) else { return }
-        self.scheduleFieldExpiry(of: key.name, at: expiry)
-        guard self.fieldExpiries.contains(key.name) else { return }
+        self.scheduleExpiry(of: key.name, at: expiry)
+        guard self.expiries.contains(key.name) else { return }
         self.scans[key.name.copied] = Scan(version: key.version, time: key.now)
     }
 
-    private func scheduleFieldExpiry(of name: ObjectName, at expiry: UInt64) {
+    func scheduleExpiry(of name: ObjectName, at expiry: UInt64) {
+        guard self.isActive else { return }
         let name = name.copied
-        if !self.fieldExpiries.contains(name) {
-            guard self.fieldExpiries.count < Self.hashesMax, self.scanBytes.grow(by: Self.scanBytes(of: name)) else {
+        if !self.expiries.contains(name) {
+            guard self.expiries.count < Self.expiriesMax, self.scanBytes.grow(by: Self.scanBytes(of: name)) else {
                 // The report must follow the registration of the read that is ending now.
                 self.service.host.schedule(after: .zero) { self.report(.expired(name)) }
                 return
             }
         }
-        self.fieldExpiries.add(name, at: expiry)
+        self.expiries.add(name, at: expiry)
     }
 
     private static func scanBytes(of name: ObjectName) -> Int { 2 * name.key.readableBytes + 3 * Reservation.itemBytes }

@@ -4,8 +4,10 @@ import NIOCore
 /// What the process around the node tells and asks about client-side caching.
 extension RedisService {
     /// This node's disk has stored a change of a key, whose record now has that digest.
-    package func onStored(_ name: ObjectName, digest: UInt64) {
+    package func onStored(_ name: ObjectName, digest: UInt64, unindexedExpiry: WallTime?) {
         self.changeReporter.report(.stored(name, digest: digest))
+        guard let expiry = unindexedExpiry, Database.buckets.contains(name.bucket) else { return }
+        self.changeReporter.scheduleExpiry(of: name, at: expiry.milliseconds)
     }
 
     /// The rights of a user, or the access mode, have changed. A client in `BCAST` mode may now have cached keys about

@@ -452,7 +452,8 @@ final class SimWorld {
         case .clock(_, _, let ahead): if ahead != nil { self.mark(.clockNamed) }
         case .health(let health): if health.fault != nil { self.mark(.healthFaultReported) }
         case .changed(let change): self.nodes[index].life?.redis?.service.onChange(change)
-        case .stored(let name, let digest): self.nodes[index].life?.redis?.service.onStored(name, digest: digest)
+        case .stored(let name, let digest, let expiry):
+            self.nodes[index].life?.redis?.service.onStored(name, digest: digest, unindexedExpiry: expiry)
         case .collecting(let marks): self.nodes[index].life?.redis?.service.onCollecting(marks)
         case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)
         case .published(let channel, let text):

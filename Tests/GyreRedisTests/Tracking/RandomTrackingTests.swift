@@ -9,7 +9,7 @@ import Testing
 struct RandomTrackingTests {
     /// A client that caches every reply, and reads a key again as soon as it is invalidated.
     private final class CachingClient {
-        let node: Int
+        let mode: String
         let connection: SimConnection
         /// By read command.
         private(set) var cache: [String: Reply] = [:]
@@ -18,7 +18,7 @@ struct RandomTrackingTests {
         private var awaited: [String] = []
 
         init(_ mode: String, at node: Int, in cluster: RedisCluster) throws {
-            self.node = node
+            self.mode = mode
             self.connection = try cluster.track(mode, at: node)
         }
 
@@ -134,7 +134,7 @@ struct RandomTrackingTests {
             try workload.cluster.wait(.seconds(10)) { reader.isAnswered }
             let stored = Dictionary(uniqueKeysWithValues: zip(Workload.reads, reader.takeReplies()))
             for client in workload.clients {
-                #expect(client.cache == stored, "round \(round), node \(client.node)")
+                #expect(client.cache == stored, "round \(round), mode \(client.mode)")
                 if onlyDelays { #expect(client.resets == 0, "round \(round)") }
             }
         }

@@ -126,6 +126,20 @@ struct TrackingClusterTests {
         #expect(try cluster.messages(on: client, after: 2_000) == invalidation("h"))
     }
 
+    @Test func theLaterExpiryOfConcurrentValuesIsBroadcast() throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        let client = try cluster.track("BCAST", at: fixture.others[0])
+        cluster.setLatency(.milliseconds(100))
+        _ = cluster.begin("SET k short PX 500", at: fixture.owners[0])
+        try cluster.pass(.milliseconds(50))
+        _ = cluster.begin("SET k long PX 3000", at: fixture.owners[1])
+        _ = try cluster.messages(on: client, after: 2_000)
+        try #require(cluster.records(of: try name("k")).allSatisfy { $0.versions.count == 2 })
+        #expect(try cluster.ask(client, ["GET k"]) == "$4 long")
+        #expect(try cluster.messages(on: client, after: 1_500).hasPrefix(invalidation("k")))
+    }
+
     @Test func aFlushOnAnotherNodeInvalidatesEverything() throws {
         let cluster = try Fixture().cluster
         try cluster.write("SET k v")

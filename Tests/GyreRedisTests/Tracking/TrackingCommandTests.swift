@@ -74,14 +74,14 @@ struct TrackingCommandTests {
 
     @Test func aFullQueueBecomesOneInvalidationOfEverything() throws {
         let client = try self.cluster.track("BCAST")
-        try self.cluster.send(client, "EVAL \"SLEEP 2000\" 0")
+        try self.cluster.send(client, "EVAL \"SLEEP 10000\" 0")
         let padding = String(repeating: "x", count: 4_000)
-        for batch in 0..<10 {
-            let pairs = (0..<103).map { "\(batch):\($0)\(padding) v" }
+        for batch in 0..<103 {
+            let pairs = (0..<10).map { "\(batch):\($0)\(padding) v" }
             let replies = try self.cluster.ask(self.cluster.connect(), pairs.map { "SET \($0)" })
             try #require(!replies.contains("-"))
         }
-        try self.cluster.pass(.seconds(3))
+        try self.cluster.pass(.seconds(10))
         let messages = client.takeReplies().dropFirst()
         #expect(messages.first == .push([.text("invalidate"), .null]))
         #expect(messages.count == 2)
