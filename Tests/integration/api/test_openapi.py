@@ -9,8 +9,7 @@ import pytest
 from harness.cli import ROOT
 from openapi_spec_validator import OpenAPIV31SpecValidator
 
-# The files that contain every fixed word of a path.
-ROUTE_SOURCES = ["Server/Route.swift", "Admin/PanelRoutes.swift", "Objects/RiakResources.swift"]
+SOURCES = ROOT / "Sources/GyreHTTP"
 METHODS = {"get", "put", "post", "delete", "patch"}
 NAME = "x"
 
@@ -55,15 +54,8 @@ def described(description):
     return paths
 
 
-def route_words():
-    words = set()
-    for name in ROUTE_SOURCES:
-        code = (ROOT / "Sources/GyreHTTP" / name).read_text()
-        if name.endswith("Route.swift"):
-            words.update(word for literal in re.findall(r'"([\w./-]+)"', code) for word in literal.split("/"))
-        else:
-            words.update(re.search(r"enum \w+: String.*\n\s+case (.*)", code)[1].split(", "))
-    return sorted(words - {""})
+def enum_cases(file):
+    return re.search(r"enum \w+: String.*\n\s+case (.*)", (SOURCES / file).read_text())[1].split(", ")
 
 
 def candidates(first_words, words):
@@ -87,12 +79,14 @@ def test_every_served_path_is_described(description, allowed):
     # A key can contain slashes.
     patterns = [re.sub(r"{\w+}", "[^/]+", path.replace("{key}", ".+")) for path in described(description)]
     is_described = re.compile("|".join(patterns)).fullmatch
-    words = route_words()
-    paths = ["/", *candidates(words, words)]
-    for kind in ("default", "counters", "sets", "maps"):
+    # Every path that the parser knows is made of the string literals in its file, and of the names of two enums.
+    literals = sorted(set(re.findall(r'"([\w./-]+)"', (SOURCES / "Server/Route.swift").read_text())))
+    words = [literal for literal in literals if "/" not in literal]
+    paths = [literal for literal in literals if literal.startswith("/")]
+    paths += [f"/v1/{panel}" for panel in enum_cases("Admin/PanelRoutes.swift")]
+    paths += candidates(words, words)
+    for kind in ["default", *enum_cases("Objects/RiakResources.swift")]:
         paths += [f"/types/{kind}{path}" for path in candidates(["buckets", "props"], words)]
-    # The parser skips a bucket type in front of /riak, which is not a documented path.
-    paths = [path for path in paths if not re.match(r"/types/\w+/riak", path)]
     assert {"/v1/usage", "/v1/repair/x", "/openapi.json", "/types/maps/buckets/x/datatypes/x"} <= set(paths)
     assert [path for path in paths if not is_described(path) and allowed(path)] == []
 
