@@ -1,15 +1,13 @@
 """HTTP, the Redis protocol and the native protocol (through the command line) share contexts, content types and TTLs."""
 
 import base64
-import http.client
 import itertools
-import json
 from dataclasses import dataclass
 
 import pytest
 from harness.node import SECRET
 from harness.resp import is_error
-from harness.wait import until
+from harness.wait import together, until
 
 SIBLINGS = {"Accept": "application/vnd.gyre.siblings+json"}
 HOUR_MS = 3_600_000
@@ -224,12 +222,7 @@ def test_readers_of_a_large_document_need_little_memory(cluster):
     assert web.request("PUT", "large", value).status == 204
     assert web.request("GET", "large").status == 200
     before = node.memory_bytes("VmHWM")
-    connections = [http.client.HTTPConnection(node.host, node.ports["http"], timeout=60) for _ in range(3)]
-    for connection in connections:
-        connection.request("GET", "/buckets/carts/keys/large?timeout=20000", headers=SIBLINGS)
-    for response in [connection.getresponse() for connection in connections]:
-        is_intact = json.load(response)["siblings"][0]["value"] == value
-        assert is_intact
+    assert all(together(*[lambda: web.get("large")[1][0].value == value] * 3))
     growth = node.memory_bytes("VmHWM") - before
     print(f"the peak memory has grown by {growth >> 20} MiB")
     assert growth < 6 * len(value)
