@@ -14,7 +14,7 @@ ROUTES = {
 
 @pytest.fixture(scope="module", params=["on", pytest.param("off", marks=pytest.mark.long)], ids=["strict", "available"])
 def shared_nodes(module_cluster, request):
-    nodes = module_cluster(5, prefix=request.param, strict_redis=request.param)
+    nodes = module_cluster(5, prefix=request.param, strict_redis=request.param, partitions=16)
     yield nodes
     nodes.stop()
 
