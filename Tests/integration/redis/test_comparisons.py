@@ -19,8 +19,14 @@ def shared_nodes(module_cluster, request):
     nodes.stop()
 
 
+@pytest.fixture(params=[2, pytest.param(10, marks=pytest.mark.long)])
+def rounds(request):
+    """How often each client must succeed."""
+    return request.param
+
+
 @pytest.mark.parametrize("route", ROUTES)
-def test_compare_and_set_loses_no_update(nodes, route):
+def test_compare_and_set_loses_no_update(nodes, route, rounds):
     key = f"number-{route}"
     assert nodes[0].client()("SET", key, 0) == "OK"
 
@@ -28,7 +34,7 @@ def test_compare_and_set_loses_no_update(nodes, route):
         client = node.client()
         written = []
         seen = "0"
-        while len(written) < 10:
+        while len(written) < rounds:
             old = ROUTES[route](client, "SET", key, int(seen) + 1, "IFEQ", seen, "GET")
             if old == seen:
                 written.append(int(seen) + 1)
@@ -36,18 +42,18 @@ def test_compare_and_set_loses_no_update(nodes, route):
         return written
 
     written = together(*(functools.partial(add, node) for node in nodes))
-    assert sorted(number for numbers in written for number in numbers) == list(range(1, 51))
+    assert sorted(number for numbers in written for number in numbers) == list(range(1, 5 * rounds + 1))
 
 
 @pytest.mark.parametrize("route", ROUTES)
-def test_only_the_holder_extends_and_releases_a_lock(nodes, route):
+def test_only_the_holder_extends_and_releases_a_lock(nodes, route, rounds):
     lock = f"lock-{route}"
     run = ROUTES[route]
 
     def work(node):
         client = node.client()
         done = 0
-        while done < 5:
+        while done < rounds:
             token = f"{node.name}-{done}"
             if client("SET", lock, token, "NX", "PX", 600_000) is None:
                 assert run(client, "DELIFEQ", lock, token) == 0
