@@ -216,6 +216,23 @@ struct ClusterModeTests {
         #expect(try self.ask(0, "KEYS *") == "*1 $2 k0")
     }
 
+    @Test func largeFlushesOnAllNodesTakeTurns() throws {
+        try self.cluster.ask(self.cluster.connect(0), (0..<400).map { "SET many\($0) v" })
+        _ = self.cluster.takePublished()
+        let connections = (0..<4).map { self.cluster.connect($0) }
+        for connection in connections { connection.send(["FLUSHDB"]) }
+        try self.cluster.wait(.seconds(30)) { connections[0].isAnswered }
+        _ = self.cluster.takeRequests()
+        #expect(connections.count(where: \.isAnswered) == 1)
+        try self.cluster.wait(.seconds(30)) { connections.allSatisfy(\.isAnswered) }
+        // The other nodes had pages left when the listing node finished.
+        #expect(self.cluster.takeRequests().count >= 3)
+        #expect(connections.map { $0.take() } == ["+OK", "+OK", "+OK", "+OK"])
+        #expect(try self.ask(0, "DBSIZE") == ":0")
+        let offers = self.cluster.takePublished().filter { $0.channel == ByteBuffer(string: "\0offers") }
+        #expect(offers.contains { $0.message.readableBytesView.starts(with: [2, 49]) })
+    }
+
     @Test func subscribersAreCountedOnceAndHearEveryNode() throws {
         let subscriber = self.cluster.connect(1)
         try self.cluster.ask(subscriber, ["SUBSCRIBE c", "SSUBSCRIBE s", "PSUBSCRIBE p*"])

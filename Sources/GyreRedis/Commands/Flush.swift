@@ -14,12 +14,18 @@ final class Flush {
     private static let timeout = TimeSpan.seconds(10)
     /// How long a page that has failed waits.
     private static let pause = TimeSpan.milliseconds(50)
+    /// A flush that has deleted fewer keys does not yield, so that a small database is flushed without delay.
+    private static let keysBeforeYielding: UInt64 = 100
+    /// A flush that yields still requests a page this often, so that it cannot starve.
+    private static let yieldMax = TimeSpan.seconds(1)
 
     private let service: RedisService
     private let buckets: [ByteBuffer]
     private let done: (Reply) -> Void
     private var walk: ClearWalk?
     private var lastForward: Instant
+    private var lastRequest = Instant.start
+    private var isWakeUpDue = false
     private var isOver = false
 
     private init(_ buckets: [ByteBuffer], _ service: RedisService, _ done: @escaping (Reply) -> Void) {
@@ -36,6 +42,7 @@ final class Flush {
         guard service.flushes < Self.countMax else { return done(.overloaded) }
         if let failure = buckets.compactMap(service.host.refusal).first { return done(Reply(failure)) }
         service.flushes += 1
+        if service.isClusterNode { service.sentinel.review() }
         if buckets.contains(ScriptStore.bucket) { service.scripts.forgetEverywhere() }
         Flush(buckets, service, done).fixMoment()
     }
@@ -56,7 +63,8 @@ final class Flush {
     /// Asks for as many pages as may be under way.
     private func goOn() {
         guard !self.isOver else { return }
-        while let request = self.walk?.next() {
+        while !self.mustYield, let request = self.walk?.next() {
+            self.lastRequest = self.service.host.instant
             self.ask(.clear(request)) { response in
                 switch response {
                 case .cleared(let page):
@@ -72,7 +80,20 @@ final class Flush {
                 }
             }
         }
-        if self.walk?.isOver ?? false { self.end(.ok) }
+        if self.walk?.isOver ?? false { return self.end(.ok) }
+        guard self.mustYield, !self.isWakeUpDue else { return }
+        self.isWakeUpDue = true
+        self.service.host.schedule(after: Self.pause) {
+            self.isWakeUpDue = false
+            self.goOn()
+        }
+    }
+
+    /// A cluster client sends a flush to all nodes at once. They take turns, because they would otherwise all delete
+    /// the same keys at the same time.
+    private var mustYield: Bool {
+        self.service.clusterMode.isOlderNodeFlushing && (self.walk?.deleted ?? 0) >= Self.keysBeforeYielding
+            && self.service.host.instant.since(self.lastRequest) < Self.yieldMax
     }
 
     private func ask(_ request: AdminRequest, then: @escaping (ClientResponse) -> Void) {
@@ -97,6 +118,7 @@ final class Flush {
         guard !self.isOver else { return }
         self.isOver = true
         self.service.flushes -= 1
+        if self.service.isClusterNode { self.service.sentinel.review() }
         // Once more, for nodes that have read a script meanwhile.
         if self.buckets.contains(ScriptStore.bucket) { self.service.scripts.forgetEverywhere() }
         if case .error(let reason) = reply, self.walk != nil {

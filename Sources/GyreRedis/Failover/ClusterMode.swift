@@ -51,6 +51,8 @@ final class ClusterMode {
     private var gainedInVersion: UInt64 = 0
     /// Whether a peer names a listing node that is not among `holders`.
     private var missesListingNode = false
+    /// Whether this node has slots, and a node that has held slots for longer is running a flush.
+    private(set) var isOlderNodeFlushing = false
     /// The clients that have sent `CLIENT MAINT_NOTIFICATIONS ON`, by their numbers.
     private var listeners: [UInt64: Client] = [:]
     private var isNotificationDue = false
@@ -77,6 +79,9 @@ final class ClusterMode {
         let holders = offers.slotHolders
         let named = Set(offers.compactMap(\.listingNode))
         self.missesListingNode = !named.isSubset(of: holders.map(\.node))
+        let ownIndex = holders.firstIndex { $0.node == self.service.host.nodeID } ?? 0
+        let flushing = Set(offers.filter(\.isFlushing).map(\.node))
+        self.isOlderNodeFlushing = holders.prefix(ownIndex).contains { flushing.contains($0.node) }
         guard holders != self.holders else { return }
         self.holders = holders
         self.adopt(SlotMap(holders))

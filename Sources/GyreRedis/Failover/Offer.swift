@@ -49,6 +49,8 @@ struct Offer: Equatable {
     var clusterRole = ClusterRole.standalone
     /// The listing node, as a node in cluster mode sees it.
     var listingNode: NodeID?
+    /// Whether a node in cluster mode is running `FLUSHALL` or `FLUSHDB`.
+    var isFlushing = false
 
     /// The flags on the wire.
     private struct Flags: OptionSet {
@@ -59,6 +61,7 @@ struct Offer: Equatable {
         static let skipsBeats = Flags(rawValue: 4)
         static let wantsReply = Flags(rawValue: 8)
         static let isClusterNode = Flags(rawValue: 16)
+        static let isFlushing = Flags(rawValue: 32)
     }
 
     /// The offer for a peer that does not know cluster mode. Its Sentinel must not name a node that lists no keys.
@@ -76,6 +79,7 @@ struct Offer: Equatable {
         if !self.beats { flags.insert(.skipsBeats) }
         if wantsReply { flags.insert(.wantsReply) }
         if self.clusterRole != .standalone { flags.insert(.isClusterNode) }
+        if self.isFlushing { flags.insert(.isFlushing) }
         var writer = ByteWriter()
         writer.writeInteger(self.standing.rawValue)
         writer.writeInteger(flags.rawValue)
@@ -103,6 +107,7 @@ extension Offer {
             guard let since = try? reader.readFixed(as: UInt64.self),
                 let listingNode = try? reader.readFixed(as: UInt64.self)
             else { return nil }
+            offer.isFlushing = flags.contains(.isFlushing)
             offer.listingNode = listingNode == 0 ? nil : NodeID(rawValue: listingNode)
             offer.clusterRole = since == 0 ? .withoutSlots : .holdsSlots(since: since)
         }

@@ -151,6 +151,7 @@ final class Sentinel {
             self.service.lacksQuorum = !isInTouch
             self.service.clusterMode.update(self.offers)
             own.listingNode = self.service.clusterMode.holders.first?.node
+            own.isFlushing = self.service.flushes > 0
         }
         if own != self.own {
             self.own = own
