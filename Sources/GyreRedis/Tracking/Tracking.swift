@@ -27,6 +27,8 @@ final class Tracking {
     private static let clockStepMilliseconds: UInt64 = 100
     /// The most keys that are being verified. Any other is invalidated instead.
     private static let verificationsMax = 256
+    /// The most keys of an ended tracker that are removed in one turn.
+    private static let removalsMax = 1_024
 
     private unowned let service: RedisService
     let table: TrackingTable
@@ -76,7 +78,13 @@ final class Tracking {
         self.trackers.removeAll { $0 === tracker }
         self.starts.removeAll { $0.tracker === tracker }
         self.broadcasts.remove(tracker)
-        for name in tracker.keys { self.table.remove(tracker, from: name) }
+        self.removeKeys(of: tracker)
+    }
+
+    /// Removes the keys of an ended tracker in steps, because a million of them would hold up all other clients.
+    private func removeKeys(of tracker: Tracker) {
+        for name in Array(tracker.keys.prefix(Self.removalsMax)) { self.table.remove(tracker, from: name) }
+        if !tracker.keys.isEmpty { self.service.host.goOnLater { self.removeKeys(of: tracker) } }
     }
 
     private func finishStarts() {
@@ -220,7 +228,7 @@ final class Tracking {
 
     func onTick(at now: Instant) {
         guard self.isSubscribed else { return }
-        guard !self.trackers.isEmpty else { return self.unsubscribe() }
+        if self.trackers.isEmpty, self.table.keyCount == 0 { return self.unsubscribe() }
         let host = self.service.host
         let time = host.clusterTime
         var mayHaveMissed = time.milliseconds + Self.clockStepMilliseconds < self.lastClusterTime

@@ -180,6 +180,17 @@ struct TrackingCommandTests {
         #expect([invalidation("a1", "a2"), invalidation("a2", "a1")].contains(client.take()))
     }
 
+    @Test func theKeysOfAClientAreRemovedInSteps() throws {
+        let client = try self.cluster.track()
+        for batch in 0..<110 {
+            try self.converse("MGET " + (0..<10).map { "\(batch):\($0)" }.joined(separator: " "), on: client)
+        }
+        client.close()
+        #expect(self.cluster.memory(of: 0) > 0)
+        try self.cluster.pass(.milliseconds(50))
+        #expect(self.cluster.memory(of: 0) == 0)
+    }
+
     @Test func theOldestKeysAreEvictedAtTheLimit() throws {
         let client = try self.cluster.track()
         try self.converse(
