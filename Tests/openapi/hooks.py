@@ -15,6 +15,7 @@ CONTEXT = re.compile(r"[\w+/-]{12,}={0,2}", re.ASCII)
 VALID_REFUSALS = [
     # They depend on the state of the cluster.
     "between 1 and the number of replicas",
+    "all buckets use the cluster's number of replicas",
     "holds a value of a different type",
     "not a 64-bit integer",
     "would overflow",
@@ -42,12 +43,18 @@ def before_call(context, case, kwargs):
     for values in (case.query, case.body):
         if isinstance(values, dict) and isinstance(values.get("node"), str):
             values["node"] = "n1"
+    # Only N is accepted, and any other number would hide the rest of the request.
+    properties = case.body.get("props") if isinstance(case.body, dict) else None
+    if isinstance(properties, dict) and properties.get("n_val") == 1 and properties["n_val"] is not True:
+        properties["n_val"] = 3
     if "/keys" not in case.path and "/datatypes" not in case.path and "/counters" not in case.path and "/riak/" not in case.path:
         return
     query = case.query
-    # With the bucket and key of the examples, all but one of the types would only find a value of the wrong type.
-    if (kind := re.search("counters|sets|maps", case.path)) and "{key}" in case.path and case.path_parameters.get("bucket") == "carts":
-        case.path_parameters["bucket"] = kind[0]
+    # Each type gets its own buckets. Otherwise most requests would only find a value of the wrong type.
+    kind = re.search("counters|sets|maps", case.path)
+    bucket = re.fullmatch(r"(?:counters-|sets-|maps-)?([a-z0-9-]{1,40})", str(case.path_parameters.get("bucket")))
+    if kind and bucket:
+        case.path_parameters["bucket"] = f"{kind[0]}-{bucket[1]}"
     # A valid but short timeout would rightly give status 503.
     if is_integer(query.get("timeout", 1), 1, 60_000):
         query["timeout"] = 60_000
@@ -58,7 +65,7 @@ def before_call(context, case, kwargs):
     # The coverage phase ignores a pattern that requires quotes, and counts a bare word as valid.
     if case.meta and case.meta.generation.mode.is_positive:
         for name, valid in (("If-Match", "*"), ("If-None-Match", '"other"')):
-            if case.headers.get(name, "").isalnum():
+            if re.fullmatch(r"\w*", case.headers.get(name, "*")):
                 case.headers[name] = valid
     if CONTEXT.fullmatch(str(case.headers.get("X-Riak-Vclock"))):
         use_real_context(case)

@@ -13,14 +13,15 @@ struct SiblingsDocument: PiecewiseBody {
     /// A multiple of three, so that the Base64 of consecutive slices can be concatenated.
     private static let sliceBytes = 48 << 10
 
+    /// Slices are views, because NIO copies a `ByteBuffer` slice that begins more than 16 MiB into its storage.
     private enum Piece {
         case punctuation(String)
         /// The fields of a sibling other than its value.
         case fields(Version)
         /// A slice of a value that consists of whole characters.
-        case text(ByteBuffer)
+        case text(ByteBufferView)
         /// A slice of a value that is not UTF-8.
-        case binary(ByteBuffer)
+        case binary(ByteBufferView)
     }
 
     let retainedBytes: Int
@@ -58,8 +59,8 @@ struct SiblingsDocument: PiecewiseBody {
         switch self.pieces[index] {
         case .punctuation(let text): json.append(raw: text)
         case .fields(let version): json.append(fields: self.fields(of: version))
-        case .binary(let slice): json.append(raw: slice.withUnsafeReadableBytes { base64($0) })
-        case .text(let slice): json.append(escaping: String(buffer: slice))
+        case .binary(let slice): json.append(raw: slice.withUnsafeBytes { base64($0) })
+        case .text(let slice): json.append(escaping: String(decoding: slice, as: UTF8.self))
         }
         for chunk in 0..<json.chunkCount { buffer.writeBytes(json.chunk(at: chunk)) }
     }
@@ -87,14 +88,14 @@ struct SiblingsDocument: PiecewiseBody {
     }
 
     /// Splits a value between characters. Returns nil if it is not valid UTF-8.
-    private static func textSlices(of value: ByteBuffer) -> [ByteBuffer]? {
+    private static func textSlices(of value: ByteBuffer) -> [ByteBufferView]? {
         var rest = value.readableBytesView
-        var slices: [ByteBuffer] = []
+        var slices: [ByteBufferView] = []
         while !rest.isEmpty {
             var end = min(rest.startIndex + Self.sliceBytes, rest.endIndex)
             for _ in 0..<3 where end < rest.endIndex && UTF8.isContinuation(rest[end]) { end -= 1 }
-            let slice = ByteBuffer(rest[rest.startIndex..<end])
-            let isText = slice.withUnsafeReadableBytes {
+            let slice: ByteBufferView = rest[rest.startIndex..<end]
+            let isText = slice.withUnsafeBytes {
                 String(validating: $0.assumingMemoryBound(to: UInt8.self), as: UTF8.self) != nil
             }
             guard isText else { return nil }
@@ -104,12 +105,10 @@ struct SiblingsDocument: PiecewiseBody {
         return slices
     }
 
-    private static func binarySlices(of value: ByteBuffer) -> [ByteBuffer] {
-        var rest = value
-        var slices: [ByteBuffer] = []
-        while rest.readableBytes > 0, let slice = rest.readSlice(length: min(Self.sliceBytes, rest.readableBytes)) {
-            slices.append(slice)
+    private static func binarySlices(of value: ByteBuffer) -> [ByteBufferView] {
+        let all = value.readableBytesView
+        return stride(from: all.startIndex, to: all.endIndex, by: Self.sliceBytes).map { start -> ByteBufferView in
+            all[start..<min(start + Self.sliceBytes, all.endIndex)]
         }
-        return slices
     }
 }
