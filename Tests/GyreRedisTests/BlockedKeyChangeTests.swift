@@ -14,15 +14,13 @@ struct BlockedKeyChangeTests {
         #expect(consumer.take().hasPrefix("-NOGROUP"))
     }
 
-    @Test(arguments: ["SET q text", "XADD q * f v"], ["BLPOP q 0", "BLPOP other q 0"])
-    func aPopKeepsWaitingWhileItsKeyHasAnotherType(write: String, pop: String) throws {
-        let cluster = try RedisCluster()
-        let worker = cluster.connect()
-        try cluster.send(worker, pop)
-        try cluster.ask(cluster.connect(), [write])
-        try cluster.wait(.seconds(12))
-        #expect(worker.replyCount == 0)
-        try cluster.send(cluster.connect(), "DEL q", "RPUSH q job")
-        #expect(worker.take() == "*2 $1 q $3 job")
+    /// The first pop leaves the node with a recent observation that the keys are empty.
+    @Test func aPopFailsOnAKeyThatHasJustBecomeAString() throws {
+        try converse(
+            """
+            BLPOP a b 0.01 -> *-1
+            SET b text -> +OK
+            BLPOP a b 5 -> -WRONGTYPE Operation against a key holding the wrong kind of value
+            """)
     }
 }

@@ -160,11 +160,9 @@ final class BlockedClient: Work {
         guard !self.isGone else { return .done }
         transaction.bind(names)
         let length = Self.length(of: &transaction.key)
-        // As in Redis, a client keeps waiting when another type of value appears under its key.
-        let isOtherType = self.hasWaited && transaction.key.exists && transaction.key.kind?.isQueue != true
         if let refusal = self.call.refusal {
             self.reply = refusal
-        } else if self.mayPop(transaction.key, length: length), !isOtherType {
+        } else if self.mayPop(transaction.key, length: length) {
             let outcome = self.reservation.run(in: &transaction, isWrite: true) { transaction in
                 self.call.command.apply(self.call.arguments, on: names, in: &transaction)
             }
