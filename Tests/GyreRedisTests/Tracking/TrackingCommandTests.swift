@@ -78,8 +78,7 @@ struct TrackingCommandTests {
         let padding = String(repeating: "x", count: 4_000)
         for batch in 0..<103 {
             let pairs = (0..<10).map { "\(batch):\($0)\(padding) v" }
-            let replies = try self.cluster.ask(self.cluster.connect(), pairs.map { "SET \($0)" })
-            try #require(!replies.contains("-"))
+            try self.cluster.run("MSET " + pairs.joined(separator: " "), at: 0)
         }
         try self.cluster.pass(.seconds(10))
         let messages = client.takeReplies().dropFirst()
