@@ -119,7 +119,8 @@ extension Client {
     /// Keeps a command for `EXEC`.
     func enqueue(_ command: Command, _ arguments: Arguments) throws {
         guard !command.flags(for: arguments).contains(.noMulti) else {
-            throw ReplyError("ERR \(command.name.uppercased()) inside MULTI is not allowed")
+            let name = command.name == "client" ? "client \(arguments.shown(1, 16))" : command.name
+            throw ReplyError("ERR \(name.uppercased()) inside MULTI is not allowed")
         }
         guard self.state.watch == nil || !command.flags(for: arguments).contains(.notIsolated) else {
             throw ReplyError(

@@ -34,7 +34,7 @@ struct TrackingCommandTests {
             CLIENT CACHING NO -> -ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.
             CLIENT CACHING YES -> +OK
             CLIENT TRACKINGINFO -> *6 $5 flags *4 $2 on $5 optin $11 caching-yes $6 noloop $8 redirect :0 $8 prefixes *0
-            MULTI | CLIENT CACHING YES | DISCARD -> +OK -ERR CLIENT inside MULTI is not allowed +OK
+            MULTI | CLIENT CACHING YES | DISCARD -> +OK -ERR CLIENT CACHING inside MULTI is not allowed +OK
             RESET | CLIENT GETREDIR -> +RESET :-1
             CLIENT TRACKING ON BCAST PREFIX b PREFIX a -> +OK
             CLIENT TRACKINGINFO -> *6 $5 flags *2 $2 on $5 bcast $8 redirect :0 $8 prefixes *2 $1 a $1 b
