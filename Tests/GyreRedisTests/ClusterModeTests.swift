@@ -217,7 +217,10 @@ struct ClusterModeTests {
     }
 
     @Test func largeFlushesOnAllNodesTakeTurns() throws {
-        try self.cluster.ask(self.cluster.connect(0), (0..<400).map { "SET many\($0) v" })
+        for batch in 0..<20 {
+            try self.cluster.ask(self.cluster.connect(0), (0..<100).map { "SET many\(batch)-\($0) v" })
+        }
+        #expect(try self.ask(0, "DBSIZE") == ":\(2_000 + Self.keyCount)")
         _ = self.cluster.takePublished()
         let connections = (0..<4).map { self.cluster.connect($0) }
         for connection in connections { connection.send(["FLUSHDB"]) }
