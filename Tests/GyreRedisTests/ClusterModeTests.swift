@@ -217,10 +217,13 @@ struct ClusterModeTests {
     }
 
     @Test func largeFlushesOnAllNodesTakeTurns() throws {
-        for batch in 0..<20 {
-            try self.cluster.ask(self.cluster.connect(0), (0..<100).map { "SET many\(batch)-\($0) v" })
+        let writer = self.cluster.connect(0)
+        for batch in 0..<200 {
+            let replies = try self.cluster.ask(writer, (0..<10).map { "SET many\(batch)-\($0) v" })
+            try #require(!replies.contains("-"), "\(replies)")
         }
-        #expect(try self.ask(0, "DBSIZE") == ":\(2_000 + Self.keyCount)")
+        let size = try self.ask(0, "DBSIZE")
+        #expect(size == ":\(2_000 + Self.keyCount)")
         _ = self.cluster.takePublished()
         let connections = (0..<4).map { self.cluster.connect($0) }
         for connection in connections { connection.send(["FLUSHDB"]) }
