@@ -220,7 +220,9 @@ def test_readers_of_a_large_document_need_little_memory(cluster):
     # Each of these bytes has six in JSON.
     value = "\x01" * (16 << 20)
     assert web.request("PUT", "large", value).status == 204
-    assert web.request("GET", "large").status == 200
+    # The peak of the write would hide that of the reads.
+    node.restart()
+    until(lambda: web.request("GET", "other").status == 404, "the node serves reads")
     before = node.memory_bytes("VmHWM")
     assert all(together(*[lambda: web.get("large")[1][0].value == value] * 3))
     growth = node.memory_bytes("VmHWM") - before
