@@ -56,7 +56,7 @@ SHAPES = {
     "spublish": "CHANNEL LONG", "sentinel": "GET-MASTER-ADDR-BY-NAME LONG", "wait": "1 0", "waitaof": "1 1 0",
     "auth": "LONG LONG", "client": "LIST ID [1]", "command": "INFO [get]", "acl": "GETUSER LONG", "slowlog": "GET -1",
     "config": "GET PATTERN", "latency": "HISTORY LONG", "module": "LIST", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
-    "gyre.del": "bucket new LONG",
+    "gyre.del": "bucket new CAUSAL | bucket new LONG",
 }  # fmt: skip
 SHAPES = {name: shapes.split(" | ") for names, shapes in SHAPES.items() for name in names.split()}
 ROUTES = ["alone", "multi", "script"]
@@ -210,6 +210,7 @@ def command_table(observer):
     client = observer.node.client()
     fill(client)
     WORDS["PAYLOAD"] = observer.node.client(decode=False).pipeline([["SELECT", 1], ["DUMP", "hash"]])[1]
+    WORDS["CAUSAL"] = client("GYRE.GET", "bucket", "new")[0]
     functions = b"for i=1,1024 do redis.register_function{function_name='f'..i,callback=function(k) return k end,flags={'no-writes'}} end"
     WORDS["LIBRARY"] = b"#!lua name=large\n" + functions.ljust((8 << 20) - 100)
     assert client("FUNCTION", "LOAD", WORDS["LIBRARY"]) == "large"
