@@ -160,6 +160,8 @@ use_python() {
         "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --requirement Tests/requirements.txt
         # The clients of step 70 are tried with the major version before, too.
         "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --no-deps --target "$place/redis-7" redis==7.4.1
+        # The protobuf package that valkey-glide needs would overwrite the one of Riak's client.
+        "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --target "$place/glide" valkey-glide-sync==2.6.0
         cp Tests/requirements.txt "$place"
     ) 9>"$place.lock"
     export PATH=$place/bin:$PATH
