@@ -119,7 +119,12 @@ struct ClusterModeTests {
         self.cluster.isolate([])
         try self.cluster.wait(.seconds(20))
         #expect(try self.owners(at: 2)[0] == 0)
-        #expect(try self.cluster.ask(old, ["KEYS *"]).hasPrefix("-CLUSTERDOWN another node lists"))
+        for _ in 0..<2 {
+            #expect(try self.cluster.ask(old, ["KEYS *"]).hasPrefix("-CLUSTERDOWN another node lists"))
+        }
+        // A client that reloads its map continues on the same connection.
+        #expect(try self.owners(at: listingNode)[0] == 0)
+        #expect(try self.cluster.ask(old, ["DBSIZE"]) == ":0")
         try self.expectEachKeyOnce(at: [0, 1, 2, 3])
     }
 

@@ -37,9 +37,9 @@ enum ClusterCommands {
         guard client.state.cluster.isOffered else { throw Self.disabled }
         let service = client.service
         switch (arguments.keyword(1), arguments.count) {
-        case ("SLOTS", 2): return Self.slots(try Self.map(of: service))
-        case ("SHARDS", 2): return Self.shards(try Self.map(of: service), service.clusterMode.holders)
-        case ("NODES", 2): return .text(Self.nodes(try Self.map(of: service), service))
+        case ("SLOTS", 2): return Self.slots(try service.clusterMode.giveMap())
+        case ("SHARDS", 2): return Self.shards(try service.clusterMode.giveMap(), service.clusterMode.holders)
+        case ("NODES", 2): return .text(Self.nodes(try service.clusterMode.giveMap(), service))
         case ("INFO", 2): return .text(Self.info(service))
         case ("MYID", 2), ("MYSHARDID", 2): return .text(Self.id(of: service.host.nodeID))
         case ("KEYSLOT", 3): return .count(ClusterShard.slot(of: arguments[2]))
@@ -51,12 +51,6 @@ enum ClusterCommands {
             return .array([])
         default: throw ReplyError.subcommand(arguments)
         }
-    }
-
-    /// An error sends a client on to the next node, whereas it would adopt an empty map.
-    private static func map(of service: RedisService) throws(ReplyError) -> SlotMap {
-        if let refusal = service.clusterMode.refusal { throw refusal }
-        return service.clusterMode.map
     }
 
     /// Clients expect 40 hexadecimal digits.

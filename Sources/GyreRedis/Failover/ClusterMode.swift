@@ -4,10 +4,20 @@ import NIOCore
 
 /// What cluster mode means for one connection. Pure value.
 struct ClusterSession {
+    /// A listing that was refused because the client's map may be outdated.
+    struct RefusedListing {
+        let mapVersion: UInt64
+        /// How many maps the node had given to clients.
+        let mapsGiven: UInt64
+        /// When the client must have reloaded its map and repeated the command.
+        let deadline: Instant
+    }
+
     /// Whether the node runs with `--resp-cluster on`.
     let isOffered: Bool
-    /// The version of the node's slot map when the connection was opened.
-    let mapVersion: UInt64
+    /// The version of the node's slot map that the client is assumed to know, at first the one when it connected.
+    var mapVersion: UInt64
+    var refusedListing: RefusedListing?
     /// Whether the client has sent `GYRE.STANDALONE`.
     var isStandalone = false
     /// Whether the client has asked for a push message when the slot map changes.
@@ -38,6 +48,7 @@ final class ClusterMode {
         "CLUSTERDOWN this node cannot reach the node that lists the keys; use another node")
     private static let slotLost = ReplyError(
         "CLUSTERDOWN another node lists these keys now; reload the slot map and try again")
+    private static let reloadTimeMax = TimeSpan.seconds(10)
 
     private unowned let service: RedisService
     /// The listing node comes first. Empty while this node reaches too few others to know.
@@ -45,6 +56,7 @@ final class ClusterMode {
     private(set) var map = SlotMap([])
     /// Counts the changes of `map`.
     private var mapVersion: UInt64 = 0
+    private var mapsGiven: UInt64 = 0
     /// For each block, the version in which this node last lost it, or 0.
     private var lostInVersion = [UInt64](repeating: 0, count: SlotMap.blockCount)
     /// The version in which this node last gained a block.
@@ -72,6 +84,13 @@ final class ClusterMode {
     var refusal: ReplyError? {
         guard self.ownHolder != nil else { return self.service.lacksQuorum ? Self.noQuorum : Self.noSlots }
         return self.missesListingNode ? Self.incompleteMap : nil
+    }
+
+    /// The map for a client. An error sends the client on to the next node, whereas it would adopt an empty map.
+    func giveMap() throws(ReplyError) -> SlotMap {
+        if let refusal = self.refusal { throw refusal }
+        self.mapsGiven += 1
+        return self.map
     }
 
     /// `offers` are those of the nodes to which clients may be sent.
@@ -114,12 +133,34 @@ final class ClusterMode {
         let isOwn = self.map.node(ofBlock: block) == self.service.host.nodeID
         // Other nodes' maps still contain a node that only misses the listing node, so its empty replies are needed.
         if isOwn || self.ownHolder == nil, let refusal = self.refusal { throw refusal }
-        guard isOwn || self.lostInVersion[block] <= client.state.cluster.mapVersion else {
-            // The client's next connection is not refused, and a Sentinel client asks for a new address.
-            self.service.host.schedule(after: .zero) { client.connection?.endAfterReplies() }
-            throw Self.slotLost
+        if isOwn { return true }
+        self.noteReload(of: client)
+        guard self.lostInVersion[block] > client.state.cluster.mapVersion else { return false }
+        self.noteRefusedListing(of: client)
+        throw Self.slotLost
+    }
+
+    /// Clients may load the map on another connection, so any request for it between a refusal and its retry counts.
+    private func noteReload(of client: Client) {
+        guard let refused = client.state.cluster.refusedListing, refused.mapsGiven < self.mapsGiven,
+            self.service.host.instant <= refused.deadline
+        else { return }
+        client.state.cluster.mapVersion = refused.mapVersion
+        client.state.cluster.refusedListing = nil
+    }
+
+    /// The first refusal leaves the connection open, because valkey-glide retries a scan on a closed one forever.
+    private func noteRefusedListing(of client: Client) {
+        let host = self.service.host
+        guard let refused = client.state.cluster.refusedListing else {
+            client.state.cluster.refusedListing = ClusterSession.RefusedListing(
+                mapVersion: self.mapVersion, mapsGiven: self.mapsGiven,
+                deadline: host.instant.advanced(by: Self.reloadTimeMax))
+            return
         }
-        return isOwn
+        guard host.instant > refused.deadline else { return }
+        // The client's next connection is not refused, and a Sentinel client asks for a new address.
+        host.schedule(after: .zero) { client.connection?.endAfterReplies() }
     }
 
     /// The slot to which clients send a pattern; nil unless it has a hash tag without wildcards.

@@ -1,9 +1,11 @@
 """Redis Cluster clients work with `--resp-cluster on`, count each key once, and continue when a node is killed."""
 
 import contextlib
+import importlib
 import subprocess
+import sys
+from pathlib import Path
 
-import glide_sync as glide
 import pytest
 import redis
 from harness import SECRET, is_error, until
@@ -12,6 +14,13 @@ from redis.retry import Retry
 
 KEYS = sorted(f"key{number}" for number in range(200))
 LIBRARY = "#!lua name=shop\nredis.register_function('echo', function(keys, args) return args[1] end)"
+
+
+def import_glide():
+    """valkey-glide has its own directory, because it needs a protobuf package that conflicts with that of Riak's client."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(Path(sys.prefix, "glide"))
+        return importlib.import_module("glide_sync")
 
 
 def slot_ports(node, **options):
@@ -43,17 +52,18 @@ def redis_py(node, **options):
 
 
 def valkey_glide(node, **options):
+    glide = import_glide()
     addresses = [glide.NodeAddress(node.host, node.ports["resp"])]
     options.setdefault("advanced_config", glide.AdvancedGlideClusterClientConfiguration(connection_timeout=20_000))
     configuration = glide.GlideClusterClientConfiguration(addresses, request_timeout=20_000, **options)
     return contextlib.closing(glide.GlideClusterClient.create(configuration))
 
 
-def glide_scan(client, after_first_page=lambda: None):
-    cursor = glide.ClusterScanCursor()
+def glide_scan(client, after_first_page=lambda: None, match=None):
+    cursor = import_glide().ClusterScanCursor()
     found = []
     while not cursor.is_finished():
-        cursor, keys = client.scan(cursor, count=50)
+        cursor, keys = client.scan(cursor, match=match, count=50)
         if keys and not found:
             after_first_page()
         found += [key.decode() for key in keys]
@@ -128,6 +138,12 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
         until(lambda: python.mget_nonatomic(KEYS) and len(python.get_primaries()) == 5, "redis-py uses the node again")
         assert_each_key_once(python)
 
+        # The connections of valkey-glide are older than the map, so the node that has lost this tag refuses the first scan.
+        tag = next(key for key in KEYS if python.get_node_from_key(key).port == victim.ports["resp"])
+        python.set(f"{{{tag}}}x", 1)
+        assert glide_scan(valkey, match=f"{{{tag}}}*") == [f"{{{tag}}}x"]
+        python.delete(f"{{{tag}}}x")
+
     report = tool("redis-cli", survivor, "--cluster", "check", f"{survivor.host}:{survivor.ports['resp']}")
     assert f"{len(KEYS)} keys in 5 " in report
     assert "All nodes agree about slots configuration" in report
@@ -144,6 +160,7 @@ def test_cluster_clients_use_tls_and_log_in(cluster):
     with redis_py(nodes[0], ssl=True, ssl_ca_certs=str(authority), username="shop", password=SECRET) as python:
         python.mset_nonatomic(dict.fromkeys(KEYS, "1"))
         assert_each_key_once(python)
+    glide = import_glide()
     tls = glide.TlsAdvancedConfiguration(root_pem_cacerts=authority.read_bytes())
     advanced = glide.AdvancedGlideClusterClientConfiguration(connection_timeout=20_000, tls_config=tls)
     with valkey_glide(nodes[1], use_tls=True, credentials=glide.ServerCredentials(SECRET, "shop"), advanced_config=advanced) as valkey:
