@@ -20,6 +20,7 @@ VALID_REFUSALS = [
     "not a 64-bit integer",
     "would overflow",
     r"partition \d+ does not exist",
+    r"region \S+ is not linked",
     "unknown repair ID",
     "not started by any node",
     # JSON Schema cannot express these rules: checksums, lengths in bytes, ranges of durations, and relations between fields.
