@@ -30,6 +30,7 @@ VALID_REFUSALS = [
     "contradict each other",
     "contains no changes",
     r"(?s)_(set|map)' does not match the type",  # It contains no changes either.
+    r"must set 1 to \d+ properties",  # It has only properties that are ignored.
     "invalid ttl=",
 ]
 
