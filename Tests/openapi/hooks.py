@@ -21,6 +21,7 @@ VALID_REFUSALS = [
     "would overflow",
     r"partition \d+ does not exist",
     r"region \S+ is not linked",
+    r"=\d+ is invalid: use a number from 1 to 3",
     "unknown repair ID",
     "not started by any node",
     # JSON Schema cannot express these rules: checksums, lengths in bytes, ranges of durations, and relations between fields.
