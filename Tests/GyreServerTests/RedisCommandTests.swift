@@ -184,7 +184,9 @@ struct RedisCommandTests {
             ]
             for line in wanted { #expect(all.contains(line), "\(line)") }
             for line in all where !line.isEmpty && !line.hasPrefix("#") { #expect(line.contains(":"), "\(line)") }
-            #expect(try information("everything").count == all.count)
+            let sections = Set(try information("everything").filter { $0.hasPrefix("#") })
+            #expect(sections.subtracting(all) == ["# Commandstats", "# Latencystats"])
+            #expect(sections.isSuperset(of: all.filter { $0.hasPrefix("#") }))
         }
     }
 
