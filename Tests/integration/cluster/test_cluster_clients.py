@@ -138,11 +138,12 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
         until(lambda: python.mget_nonatomic(KEYS) and len(python.get_primaries()) == 5, "redis-py uses the node again")
         assert_each_key_once(python)
 
-        # The connections of valkey-glide are older than the map, so the node that has lost this tag refuses the first scan.
-        tag = next(key for key in KEYS if python.get_node_from_key(key).port == victim.ports["resp"])
-        python.set(f"{{{tag}}}x", 1)
-        assert glide_scan(valkey, match=f"{{{tag}}}*") == [f"{{{tag}}}x"]
-        python.delete(f"{{{tag}}}x")
+        # The connections of valkey-glide are older than the map, so each node that has lost one of these tags refuses a scan.
+        tags = [key for key in KEYS if python.get_node_from_key(key).port == victim.ports["resp"]]
+        for key in [f"{{{tag}}}" for tag in tags[:8]]:
+            python.set(key, 1)
+            assert glide_scan(valkey, match=f"{key}*") == [key]
+            python.delete(key)
 
     report = tool("redis-cli", survivor, "--cluster", "check", f"{survivor.host}:{survivor.ports['resp']}")
     assert f"{len(KEYS)} keys in 5 " in report
