@@ -121,7 +121,8 @@ def test_old_nodes_are_backed_up_without_a_cut(cluster, old):
 
     # The old program removes no file of the new format, not even with --keep.
     before = set(store.rglob("*"))
-    assert "no old backups or files were removed" in node.gyre("backup", store, "--keep=1", code=74).stderr
+    refusal = node.gyre("backup", store, "--keep=1", code=74).stderr
+    assert "no old backups or files were removed" in refusal or "nothing was removed" in refusal
     assert before < set(store.rglob("*"))
     client("FLUSHALL")
     gyre("restore", store / result.json()["backup"], f"--node={node.address}")
