@@ -1,4 +1,4 @@
-import GyreBase
+package import GyreBase
 package import GyreMembership
 package import GyreMessages
 import GyreRing
@@ -212,8 +212,9 @@ extension GyreClient {
     }
 
     /// Carries out the plan with that hash, if the ring has not changed since.
-    /// - Throws: `badRequest` when the hash is none, or is that of another ring.
-    package func commit(_ hash: String) async throws(GyreError) {
+    /// - Returns: the nodes that the plan's `remove` steps have removed.
+    /// - Throws: `badRequest` when the hash is invalid, or belongs to another ring.
+    package func commit(_ hash: String) async throws(GyreError) -> Set<NodeID> {
         let parts = hash.split(separator: "+")
         let actions = parts.dropLast().compactMap { RingAction(text: $0) }
         guard !actions.isEmpty, actions.count == parts.count - 1 else {
@@ -226,7 +227,12 @@ extension GyreClient {
                 .badRequest, "the ring has changed since the plan was created",
                 try: "run 'gyre plan' again and review the new plan")
         }
-        for action in actions { try await self.change(action) }
+        var removed: Set<NodeID> = []
+        for action in actions {
+            if case .remove(let name) = action { removed.insert(try await self.member(name).node) }
+            try await self.change(action)
+        }
+        return removed
     }
 }
 

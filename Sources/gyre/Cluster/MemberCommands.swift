@@ -206,6 +206,7 @@ struct RemoveCommand: AsyncParsableCommand {
             var nodes: Set<NodeID> = []
             for name in self.names { nodes.insert(try await client.member(name).node) }
             let lost = try await client.remove(self.names, isForced: self.force)
+            try await RemovalWaiter(client: client, removed: nodes).wait()
             var text = RebuildSummary.removal(of: self.names)
             var rebuild = await Self.rebuild(client)
             if self.wait {
@@ -264,8 +265,11 @@ struct ReplaceCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            let (old, new) = (try await client.member(self.old).node, try await client.member(self.new).node)
+            let oldRecord = try await client.member(self.old)
+            let old = oldRecord.node
+            let new = try await client.member(self.new).node
             let lost = try await client.replace(self.old, with: self.new, isForced: self.force)
+            if oldRecord.liveness == .dead { try await RemovalWaiter(client: client, removed: [old]).wait() }
             if self.wait {
                 try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("replace \(self.old)") {
                     status in

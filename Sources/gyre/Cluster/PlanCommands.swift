@@ -129,7 +129,8 @@ struct CommitCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            try await client.commit(self.hash)
+            let removed = try await client.commit(self.hash)
+            if !removed.isEmpty { try await RemovalWaiter(client: client, removed: removed).wait() }
             StandardStreams.writeLine(
                 self.cluster.json
                     ? JSONText.object([("hash", .text(self.hash)), ("done", .bool(false))]).line

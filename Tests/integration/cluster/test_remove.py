@@ -1,6 +1,8 @@
 """`gyre remove` with more than one node down and with `--force`, as docs/operating/members.md describes it."""
 
+import pytest
 from harness import until
+from harness.faults import Faults
 
 KEYS = [f"key:{number}" for number in range(200)]
 PARTITIONS = 64
@@ -58,8 +60,6 @@ def test_remove_and_status_name_the_node_that_blocks_the_rebuild(cluster):
     assert said == sentence + "\n"
     assert sentence in status["problems"] and status["rebuild_waiting_for"] == ["n5"]
 
-    # The command may look the name up at any node.
-    until(lambda: all(states(node).get("n4") != "down" for node in nodes.running), "all nodes know of the removal")
     assert "n4 was already removed" in nodes[0].gyre("remove", "n4", "n5", code=64).stderr
     assert states(nodes[0])["n5"] == "down"
 
@@ -74,6 +74,24 @@ def test_remove_and_status_name_the_node_that_blocks_the_rebuild(cluster):
     }
     nodes[4].start()
     assert_rebuilt(nodes)
+
+
+@pytest.mark.parametrize("command", ["remove", "commit", "replace"])
+def test_every_running_node_knows_of_a_removal_when_the_command_returns(cluster, command):
+    faults = Faults(cluster)
+    nodes = start(cluster, 5, env=faults.env)
+    stop(nodes, 1)
+    words = ["n5"]
+    if command == "commit":
+        words = [nodes[0].json("plan", "remove", "n5")["hash"]]
+    if command == "replace":
+        nodes.add(hold=True, wait=False)
+        until(lambda: "n6" in states(nodes[0]), "n6 is a member")
+        words = ["n5", "--with", "n6"]
+    # A command on a node's socket is checked by that node.
+    with faults.slow_link(nodes[3]):
+        assert nodes[0].gyre(command, *words, admin=True).stderr == ""
+        assert "n5 was already removed" in nodes[3].gyre("remove", "n5", admin=True, code=64).stderr
 
 
 def test_several_nodes_are_checked_before_any_is_removed(cluster):
