@@ -103,7 +103,7 @@ struct SiblingCommandTests {
         ("GYRE.GET b k R 4", "r, w, pr and pw must be"), ("GYRE.PUT b k v W 4", "r, w, pr and pw must be"),
         ("GYRE.PUT b k v TTL", "syntax error"), ("GYRE.PUT b k v TTL 0", "invalid TTL '0'"),
         ("GYRE.PUT b k v TTL -1", "invalid TTL"), ("GYRE.PUT b k v TTL 99999d", "invalid TTL"),
-        ("GYRE.PUT b k v W 2 R 2", "syntax error"), ("GYRE.PUT b k v EX 10", "the causal context is invalid"),
+        ("GYRE.PUT b k v W 2 R 2", "syntax error"), ("GYRE.PUT b k v EX 10", "GYRE.PUT does not take the expiry"),
         ("GYRE.PUT b k v CONTENTTYPE application/x-gyre-set", "the content type"),
         (#"GYRE.PUT b k v CONTENTTYPE "a\r\nb""#, "a content type must be"),
         (#"GYRE.PUT b k v CONTENTTYPE "\xff""#, "a content type must be"),

@@ -7,6 +7,7 @@ import NIOCore
 /// `GYRE.GET`, `GYRE.PUT` and `GYRE.DEL`: siblings and contexts, in any bucket.
 enum SiblingCommands {
     private static let keys = Command.Keys.at(2...2).inBucket { arguments, _ in arguments[1] }
+    private static let expiryOptionsOfSet: [Keyword] = ["EX", "PX", "EXAT", "PXAT", "KEEPTTL"]
 
     static let commands: [Command] = [
         .server("gyre.get", arity: -3, [.readOnly, .fast], keys: Self.keys) { try Self.get($0, $1) },
@@ -32,6 +33,9 @@ enum SiblingCommands {
 
     private static func put(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
         let name = try Database.name(arguments[1], arguments[2])
+        if let word = arguments.keyword(4), Self.expiryOptionsOfSet.contains(word) {
+            throw ReplyError("ERR GYRE.PUT does not take the expiry options of SET; use TTL, as in 'TTL 30s'")
+        }
         // Every context is longer than the name of any option.
         let hasContext = arguments.keyword(4).map { !SiblingOptions.ofPut.contains($0) } ?? false
         let seen: Seen = try hasContext ? Self.seen(arguments[4], of: name) : .blind
