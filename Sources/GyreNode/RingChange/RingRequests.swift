@@ -170,6 +170,13 @@ extension Node {
             guard let place = self.place(of: old) else {
                 return "\(self.nameOf(old)) does not own any partitions, so it cannot be replaced"
             }
+            // The first node is already gone or leaving, so abandoning its position would shrink the cluster.
+            if let first = self.baseOwners.first(where: { $0.place == self.membership.me.placeTaken }),
+                first.place != place, self.membership.record(of: first.node)?.state != .normal
+            {
+                return "\(self.nameOf(self.me)) is already replacing \(self.nameOf(first.node)); "
+                    + "start another node with: \(self.start) --hold"
+            }
             let rival = self.membership.members.first {
                 $0.node != self.me && $0.state != .removed && $0.node != old && $0.placeTaken == place
                     && self.ringChange.whoActs(for: $0.node) == $0.node

@@ -25,6 +25,12 @@ def stop(nodes, count):
     until(lambda: all(states(nodes[0])[node.name] == "down" for node in nodes[-count:]), "the nodes are down")
 
 
+def add_held_node(nodes):
+    node = nodes.add(hold=True, wait=False)
+    until(lambda: node.gyre("plan", "join", node.name, admin=True, code=None).code == 0, "the new node has the ring")
+    until(lambda: states(nodes[0]).get(node.name) == "joining", "the new node is a member")
+
+
 def refusal(node, *words):
     """The error of a removal that must leave every node in the cluster."""
     error = node.gyre("remove", *words, code=64).stderr
@@ -85,13 +91,24 @@ def test_every_running_node_knows_of_a_removal_when_the_command_returns(cluster,
     if command == "commit":
         words = [nodes[0].json("plan", "remove", "n5")["hash"]]
     if command == "replace":
-        nodes.add(hold=True, wait=False)
-        until(lambda: "n6" in states(nodes[0]), "n6 is a member")
+        add_held_node(nodes)
         words = ["n5", "--with", "n6"]
     # A command on a node's socket is checked by that node.
     with faults.slow_link(nodes[3]):
         assert nodes[0].gyre(command, *words, admin=True).stderr == ""
         assert "n5 was already removed" in nodes[3].gyre("remove", "n5", admin=True, code=64).stderr
+
+
+def test_one_new_node_cannot_replace_two_nodes(cluster):
+    nodes = start(cluster, 5)
+    stop(nodes, 2)
+    add_held_node(nodes)
+    add_held_node(nodes)
+    nodes[0].gyre("replace", "n4", "--with", "n6", admin=True)
+    assert "n6 is already replacing n4" in nodes[0].gyre("replace", "n5", "--with", "n6", admin=True, code=64).stderr
+    assert states(nodes[0])["n5"] == "down"
+    nodes[0].gyre("replace", "n5", "--with", "n7", "--wait", admin=True)
+    assert_rebuilt(nodes)
 
 
 def test_several_nodes_are_checked_before_any_is_removed(cluster):
