@@ -22,6 +22,7 @@ final class ScriptProcess: @unchecked Sendable {
         case broken
         case cannotStart(String)
         case tooLong, tooLarge, killed
+        case tooManyArguments
     }
 
     /// Whether script processes get a seccomp filter here.

@@ -95,7 +95,7 @@ struct ScriptRun {
     {
         var words: [ByteBuffer] = []
         while let word = try message.next(number: { ByteBuffer(string: $0.text) }) {
-            guard words.count < Self.argumentsMax else { throw .broken }
+            guard words.count < Self.argumentsMax else { throw .tooManyArguments }
             words.append(word)
         }
         self.calls += 1
@@ -148,6 +148,8 @@ struct ScriptRun {
         switch trouble {
         case .tooLong, .tooLarge:
             "ERR the script exceeded its time or memory limit and was stopped; nothing was changed"
+        case .tooManyArguments:
+            "ERR a script can pass at most \(Self.argumentsMax) arguments in one call; nothing was changed"
         case .killed: Script.killed
         case .broken: "ERR the script process crashed; nothing was changed"
         case .cannotStart(let reason): "UNAVAILABLE cannot start a script process: \(reason)"

@@ -280,3 +280,11 @@ def test_functions_are_sandboxed_and_durable(nodes):
     nodes.kill()
     nodes.start()
     assert [node.client()("FCALL", "count", 0) for node in nodes] == [1, 1, 1]
+
+
+def test_a_call_with_too_many_arguments_names_the_limit(nodes):
+    client = nodes[0].client()
+    script = "return redis.call('sadd', KEYS[1], unpack(ARGV))"
+    reply = client("EVAL", script, 1, "many", *range(7999))
+    assert is_error(reply, "ERR") and "at most 8000 arguments" in reply, reply
+    assert client("EVAL", script, 1, "many", *range(7998)) == 7998
