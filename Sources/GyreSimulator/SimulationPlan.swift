@@ -123,9 +123,17 @@ struct SimulationPlan: Sendable {
     func writes(at replicas: Int) -> Int { self.hasDefaultQuorum ? replicas / 2 + 1 : min(self.writes, replicas) }
 
     /// Whether fallback nodes can serve the Redis database at some time in the run.
-    var redisHasFallbacks: Bool {
+    var redisHasFallbacks: Bool { self.isRedisEverSloppy && self.everyReplicas.contains { self.machineCount > $0 } }
+
+    /// Whether a minority of a key's owners can serve the Redis database, with fallback nodes or with a small quorum.
+    var redisServesMinorities: Bool {
+        let hasSmallQuorum = self.everyReplicas.contains { min(self.reads(at: $0), self.writes(at: $0)) * 2 <= $0 }
+        return self.redisHasFallbacks || self.isRedisEverSloppy && hasSmallQuorum
+    }
+
+    private var isRedisEverSloppy: Bool {
         let isAlwaysStrict = self.isStrictRedis && !self.switchesMode && self.format >= .ballots
-        return self.isSloppy && !isAlwaysStrict && self.everyReplicas.contains { self.machineCount > $0 }
+        return self.isSloppy && !isAlwaysStrict
     }
 
     /// Whether some N leaves keys on one disk, so that none may be lost.

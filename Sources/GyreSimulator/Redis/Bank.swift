@@ -6,8 +6,8 @@ import GyreRedis
 import GyreStorage
 import NIOCore
 
-/// Accounts whose sum is 0, and which only transactions change (INV 23). Without fallback nodes this holds under every
-/// fault. With them, it holds until a node runs a transaction key by key, and afterwards only the counts are checked.
+/// Accounts whose sum is 0, and which only transactions change (INV 23). If a minority of the owners can serve
+/// them, this holds until a node runs a transaction key by key, and afterwards only the counts are checked.
 struct Bank {
     /// Written as counters and as strings.
     static let accounts = ["b:0", "b:1", "b:2"]
@@ -20,7 +20,7 @@ struct Bank {
     var transfers = 0
     /// How often nodes whose lives are over had let reads pass an open transaction.
     var bypassedBefore: UInt64 = 0
-    /// Whether a node with fallbacks has declined to run a transaction on the accounts atomically.
+    /// Whether a node without a majority has declined to run a transaction on the accounts atomically.
     var mayBeUnbalanced = false
 
     static func has(_ name: ObjectName) -> Bool { name.key.readableBytesView.starts(with: "b:".utf8) }

@@ -128,7 +128,7 @@ final class SimRedisHost: RedisHost {
         // A backup may contain part of a transaction that runs key by key, so such a transaction fails instead.
         if self.world.backups != nil { return true }
         let isAtomic = self.machine.life?.node.commitsAtomically(names) ?? false
-        if !isAtomic, names.contains(where: Bank.has), self.world.plan.redisHasFallbacks {
+        if !isAtomic, names.contains(where: Bank.has), self.world.plan.redisServesMinorities {
             self.world.redis.bank.mayBeUnbalanced = true
         }
         return isAtomic
