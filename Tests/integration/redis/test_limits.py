@@ -62,8 +62,8 @@ SHAPES = {name: shapes.split(" | ") for names, shapes in SHAPES.items() for name
 ROUTES = ["alone", "multi", "script"]
 # CI sends every command alone. These stand for the others in MULTI and in scripts: many arguments, many keys, a huge reply, a costly pattern.
 ALL_ROUTES_IN_CI = {"hset", "zunionstore", "srandmember", "keys"}
-# These have nothing to do by themselves.
-REFUSED = {"exec", "discard", "cluster"}
+# These need a transaction or cluster mode.
+REFUSED = {"exec", "discard", "cluster", "asking", "readonly", "readwrite"}
 TYPES = {
     "@hyperloglog": "visitors",
     "@hash": "hash",
@@ -239,7 +239,8 @@ def send_largest_inputs(observer, row, route):
                         assert client.pipeline([["SELECT", 1], ["COPY", kind, "K", "DB", 0, "REPLACE"]]) == ["OK", 1]
             with observer.during(f"{name} {shape} ({route})"):
                 heads.append(talk(node, request)[0])
-            if name == "flushall":
+            # Scripts cannot flush, so the keys remain.
+            if name == "flushall" and route != "script":
                 fill(node.client())
     if route == "alone" and name not in REFUSED:
         # A command that only ever fails for its syntax has not been tried.
