@@ -233,7 +233,10 @@ struct SimulationPlan: Sendable {
         self.reads = self.hasDefaultQuorum ? self.replicas / 2 + 1 : min(self.reads, self.replicas)
         self.writes = self.hasDefaultQuorum ? self.replicas / 2 + 1 : min(self.writes, self.replicas)
         if options.faults.isSubset(of: [.membership, .replicas]), random.chance(1, in: 2) {
-            (self.isGentle, self.armedSteps) = (true, [])
+            self.isGentle = true
+            self.armedSteps = []
+            // No write may be refused in these runs, but a tiny lease of dots can run out during one slow sync.
+            self.leaseBlock = 4_096
         } else if self.armedSteps.isEmpty {
             let steps = RingStep.allCases.shuffled(using: &random)
             self.armedSteps = Array(steps.prefix(random.chance(1, in: 4) ? steps.count : Int(random.below(7))))
