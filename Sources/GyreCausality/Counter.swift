@@ -92,9 +92,8 @@ package struct Counter: Hashable, Sendable {
         if let base = self.base { self.base = Base(time: base.time, dot: base.dot, value: 0, isOver: true) }
     }
 
-    /// Forgets what the writer of `other` has seen and holds no more.
-    mutating func forget(missingIn other: Counter, hasSeen: (Dot) -> Bool) {
-        if let base = self.base, base.dot != other.base?.dot, hasSeen(base.dot) { self.forgetBase() }
+    /// Forgets the increments that the writer of `other` has seen and no longer has.
+    mutating func forgetIncrements(missingIn other: Counter, hasSeen: (Dot) -> Bool) {
         for (index, (author, part)) in self.parts.enumerated() where part.addedBy > other.lastAdded(by: author) {
             if hasSeen(Dot(node: author, counter: part.addedBy)) { self.parts[index].part.forget() }
         }

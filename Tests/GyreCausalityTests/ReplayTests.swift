@@ -34,6 +34,28 @@ struct ReplayTests {
             self.context.record(dot)
             self.journal = try #require(CollectionJournal(self.stored))
         }
+
+        mutating func write(at counter: UInt64, _ change: (inout Collection) -> Void) throws {
+            var all = self.journal.all
+            change(&all)
+            try self.write(all, seen: VersionVector(), at: counter)
+        }
+
+        /// Returns whether any entries were replayed.
+        @discardableResult
+        mutating func receive(_ remote: Region, at counter: UInt64) throws -> Bool {
+            var all = self.journal.all
+            var hasReplayed = false
+            if case .entries(let entries) = remote.stored.entries(missingIn: self.context) {
+                let isRead = all.join(entries: entries)
+                #expect(isRead)
+                hasReplayed = entries.readableBytes > 0
+            } else {
+                all.join(whole: try #require(Collection(remote.stored)))
+            }
+            try self.write(all, seen: remote.context, at: counter)
+            return hasReplayed
+        }
     }
 
     private static func put(_ value: ByteBuffer, _ dot: Dot) -> Version {
@@ -51,8 +73,9 @@ struct ReplayTests {
     private static func fields(_ all: Collection) -> [String] {
         var fields: [String] = []
         all.forEach(at: 0) { key, value in
-            let writes = all.writes(of: key).map { "\($0.dot as Dot?)" }
-            fields.append("\(String(buffer: key))=\(String(buffer: value)) \(all.end(of: key) ?? 0) \(writes)")
+            // The rivals may differ, because a base is stored either as a rival or within a number.
+            let writer = all.writes(of: key).last?.dot
+            fields.append("\(String(buffer: key))=\(String(buffer: value)) \(all.end(of: key) ?? 0) \(writer as Dot?)")
             return true
         }
         return fields
@@ -67,8 +90,8 @@ struct ReplayTests {
         return fields(try #require(Collection(shown)))
     }
 
-    private static func change(_ all: inout Collection, _ random: inout SeededRandom) {
-        let key = ByteBuffer(string: "k\(random.below(3))")
+    private static func change(_ all: inout Collection, _ random: inout SeededRandom, keys: UInt64 = 3) {
+        let key = ByteBuffer(string: "a long common prefix \(random.below(keys))")
         switch random.below(8) {
         case 0, 1: all.remove(key, at: 0)
         case 2: all.put(key, ByteBuffer(string: "\(100 * random.below(9))"))
@@ -77,7 +100,8 @@ struct ReplayTests {
         }
     }
 
-    @Test(arguments: TestSize.choose(short: UInt64(0)..<12, long: 0..<3_000))
+    @Test(
+        arguments: TestSize.choose(short: Array(UInt64(0)..<8) + [26, 43, 103, 224, 322, 348], long: Array(0..<3_000)))
     func replayingComesToTheSameAsJoiningSiblings(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         var regions = try [a, b, c].map { try Region($0, Self.first()) }
@@ -95,18 +119,76 @@ struct ReplayTests {
                 continue
             }
             let remote = try #require(sent.suffix(6).randomElement(using: &random))
-            if case .entries(let entries) = remote.stored.entries(missingIn: local.context) {
-                let isRead = all.join(entries: entries)
-                #expect(isRead)
-                if entries.readableBytes > 0 { replays += 1 }
-            } else {
-                all.join(whole: try #require(Collection(remote.stored)))
-            }
-            try regions[index].write(all, seen: remote.context, at: counter)
+            if try regions[index].receive(remote, at: counter) { replays += 1 }
             let expected = try Self.joined([local.stored, remote.stored], regions[index].context)
             try #require(Self.fields(regions[index].journal.all) == expected, "after write \(counter)")
         }
         #expect(replays > 0)
+
+        // Only the writes of clients are sent, so they must be enough to make the regions agree.
+        let lastWrites = regions.compactMap { region in sent.last { $0.node == region.node } }
+        for var region in regions {
+            for (counter, remote) in zip(UInt64(81)..., lastWrites.shuffled(using: &random)) {
+                try region.receive(remote, at: counter)
+            }
+            let expected = try Self.joined(lastWrites.map(\.stored), region.context)
+            #expect(Self.fields(region.journal.all) == expected)
+        }
+    }
+
+    @Test func aRemovalDoesNotAffectAValueThatItHasNotSeen() throws {
+        let key = ByteBuffer(string: "n")
+        var left = try Region(a, Self.first())
+        var right = try Region(b, Self.first())
+        try left.write(at: 2) { $0.put(key, ByteBuffer(string: "300")) }
+        try right.write(at: 3) { $0.put(key, ByteBuffer(string: "100")) }
+        try left.write(at: 4) { $0.add(5, to: key, at: 0) }
+        let sentByLeft = left
+        try left.receive(right, at: 5)
+        #expect(left.journal.all.value(of: key, at: 0) == ByteBuffer(string: "105"))
+
+        try right.write(at: 6) { $0.remove(key, at: 0) }
+        try left.receive(right, at: 7)
+        try right.receive(sentByLeft, at: 8)
+        #expect(left.journal.all.value(of: key, at: 0) == ByteBuffer(string: "305"))
+        #expect(right.journal.all.value(of: key, at: 0) == ByteBuffer(string: "305"))
+    }
+
+    @Test func aBaseThatAnEarlierVersionMarkedAsRemovedStillHidesOlderValues() throws {
+        // Written by a7b6916d. The field "n" has the rival 300, a later base that was removed, and an increment of 5.
+        let digits = Array(
+            "0103000000000000000a08000000000000000b07000000000000000c04030000070000000000000001046b6570740176000006"
+                + "0000000000000002016e033330300202000000000000000004016e2001030000000000000003000000000000000b03010000"
+                + "00000000000c040a030000")
+        let bytes = stride(from: 0, to: digits.count, by: 2).compactMap {
+            UInt8(String(digits[$0...$0 + 1]), radix: 16)
+        }
+        var all = try #require(Collection(Self.put(ByteBuffer(bytes: bytes), Dot(node: a, counter: 9))))
+        for _ in 0..<3 {
+            #expect(all.value(of: ByteBuffer(string: "n"), at: 0) == ByteBuffer(string: "5"))
+            all.join(whole: try #require(Collection(Self.first())))
+        }
+    }
+
+    @Test(arguments: seeds)
+    func joiningALargerCollectionWholeFindsEveryDifference(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        var regions = try [a, b].map { try Region($0, Self.first()) }
+        for round in UInt64(1)...4 {
+            for index in regions.indices {
+                try regions[index].write(at: 4 * round + UInt64(index)) { all in
+                    for _ in 0..<100 { Self.change(&all, &random, keys: 150) }
+                }
+            }
+            let sent = regions
+            for index in regions.indices {
+                var all = sent[index].journal.all
+                all.join(whole: sent[1 - index].journal.all)
+                try regions[index].write(all, seen: sent[1 - index].context, at: 4 * round + 2)
+                let expected = try Self.joined(sent.map(\.stored), regions[index].context)
+                #expect(Self.fields(regions[index].journal.all) == expected)
+            }
+        }
     }
 
     @Test func anIncrementBesideARemovalCountsOnlyItself() throws {

@@ -42,6 +42,11 @@ struct HiddenNumbers: Sendable {
         self.bytes == 0 ? HiddenNumbers() : HiddenNumbers(sorted: keys.compactMap { self.find($0).number })
     }
 
+    /// The keys for which only one side has a number, or for which the tallies differ.
+    func keys(differingFrom other: HiddenNumbers) -> [ByteBuffer] {
+        self.tree.keys(differingFrom: other.tree, precedes: { $0.precedes($1) }, areSame: { $0.tally == $1.tally })
+    }
+
     mutating func add(_ number: Number) {
         let (place, known) = self.find(number.key)
         guard var known else {
@@ -162,45 +167,6 @@ extension Collection {
         self.hidden.join(HiddenNumbers(sorted: numbers))
     }
 
-    /// All that is known of the number under a key. A value that was put is its base.
-    private func tally(of key: ByteBuffer) -> Counter {
-        var counter = self.hidden.find(key).number?.counter ?? Counter()
-        guard let member = self.member(key) else { return counter }
-        counter.join(member.sum.counter)
-        for one in (member.rivals ?? []) + [member] {
-            if case .bytes(let value) = one.content, let origin = one.origin {
-                counter.join(Counter(value, origin.time, origin.dot))
-            }
-        }
-        return counter
-    }
-
-    /// As `join`, and each number loses what the other side has removed of it.
-    mutating func joinWithNumbers(_ other: Collection) {
-        let own = self
-        self.join(other)
-        guard own.hasNumbers || other.hasNumbers else { return }
-        for var member in self.members[0..<self.count(at: 0)] {
-            guard case .count = member.content else { continue }
-            var (counter, theirs) = (own.tally(of: member.key), other.tally(of: member.key))
-            counter.forget(missingIn: theirs, hasSeen: other.hasSeen)
-            theirs.forget(missingIn: counter, hasSeen: own.hasSeen)
-            counter.join(theirs)
-            if counter.value == nil {
-                // Nothing can be added to a text.
-                if let text = member.rivals?.last(where: { $0.origin?.dot == counter.base?.dot }) {
-                    self.set(member.key, to: text)
-                    continue
-                }
-                counter.forgetBase()
-            }
-            member.content = .count(counter, adding: 0)
-            self.set(member.key, to: member)
-        }
-        self.hideMembers(of: own)
-        self.hideNumbers(of: other)
-    }
-
     /// Lets numbers that are being added to know what was added to them in `other`, by all or by one coordinator; false when there are none.
     mutating func joinNumbers(of other: Collection, addedBy author: NodeID?) -> Bool {
         var isChanged = false
@@ -208,7 +174,7 @@ extension Collection {
             guard case .count(var counter, let added) = member.content,
                 let known = author == nil
                     ? other.member(member.key)?.sum.counter
-                    : other.tally(of: member.key).parts(newerThan: counter, of: author)
+                    : other.increments(of: member.key).parts(newerThan: counter, of: author)
             else { continue }
             counter.join(known)
             member.content = .count(counter, adding: added)

@@ -12,6 +12,8 @@ protocol Keyed: Sendable {
 /// A node is removed when it becomes empty, and nodes that become small are not joined. Pure value.
 struct RankedTree<Element: Keyed>: Sendable {
     private static var widthMax: Int { 16 }
+    /// The width of the nodes of a new tree, which leaves room for insertions.
+    static var initialWidth: Int { self.widthMax * 3 / 4 }
 
     /// A leaf has elements, and any other node children, none of them empty.
     private var elements: [Element] = []
@@ -27,9 +29,15 @@ struct RankedTree<Element: Keyed>: Sendable {
             self.noteFirst()
             return
         }
-        var level = Self.runs(sorted).map { RankedTree($0) }
+        self = RankedTree(leaves: Self.runs(sorted))
+    }
+
+    /// Takes sorted elements that are already divided into leaves, and does not copy them.
+    init(leaves: [[Element]]) {
+        assert(leaves.allSatisfy { (1...Self.widthMax).contains($0.count) })
+        var level = leaves.map { RankedTree($0) }
         while level.count > 1 { level = Self.runs(level).map { RankedTree(children: $0) } }
-        self = level[0]
+        self = level.first ?? RankedTree()
     }
 
     private init(children: [RankedTree]) {
@@ -46,8 +54,9 @@ struct RankedTree<Element: Keyed>: Sendable {
         }
     }
 
-    private static func runs<Part>(_ all: [Part]) -> [[Part]] {
-        let width = self.widthMax * 3 / 4
+    /// Divides an array into parts of `initialWidth`.
+    static func runs<Part>(_ all: [Part]) -> [[Part]] {
+        let width = self.initialWidth
         return stride(from: 0, to: all.count, by: width).map { Array(all[$0..<min(all.count, $0 + width)]) }
     }
 
@@ -132,6 +141,35 @@ struct RankedTree<Element: Keyed>: Sendable {
             return true
         }
         return found
+    }
+
+    var all: [Element] { self.children.isEmpty ? self.elements : self[0..<self.count] }
+
+    private var leaves: [[Element]] { self.children.isEmpty ? [self.elements] : self.children.flatMap(\.leaves) }
+
+    /// The keys that only one tree has, or whose elements differ. `precedes` must be the order of both trees.
+    func keys(
+        differingFrom other: RankedTree, precedes: (Element, Element) -> Bool, areSame: (Element, Element) -> Bool
+    ) -> [Element.Key] {
+        var keys: [Element.Key] = []
+        var remaining = other.leaves.joined().makeIterator()
+        var next = remaining.next()
+        self.visit { own in
+            while let theirs = next, !precedes(own.pointee, theirs) {
+                next = remaining.next()
+                if precedes(theirs, own.pointee) {
+                    keys.append(theirs.key)
+                } else if areSame(own.pointee, theirs) {
+                    return
+                }
+            }
+            keys.append(own.pointee.key)
+        }
+        while let theirs = next {
+            keys.append(theirs.key)
+            next = remaining.next()
+        }
+        return keys
     }
 
     /// Puts an element in the place of one with the same key.

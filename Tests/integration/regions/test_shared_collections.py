@@ -4,6 +4,7 @@ import time
 
 import pytest
 from harness.regions import Leaderboard, Network, wait_for_regions
+from harness.wait import until
 
 LINK_BYTES_PER_COMMAND_MAX = 2_000
 # The setting --memory, and what a node may use beyond it.
@@ -47,6 +48,40 @@ def test_the_cost_of_a_command_does_not_depend_on_the_size_of_the_set(cluster, s
     board.check_scores()
     check_deletion(board)
     check_memory(eu + us)
+
+
+def remove_a_concurrent_score(network, eu, us, score):
+    """One region sets and increments a score, while the other sets it to `score` and removes it."""
+    Leaderboard("board", [eu, us], 5_000)
+    with network.cut():
+        assert eu[0].client()("ZADD", "board", 300, "ada") == 1
+        # Closer writes can have their timestamps in either order.
+        time.sleep(1.1)
+        assert us[0].client()("ZADD", "board", score, "ada") == 1
+        time.sleep(1.1)
+        assert eu[1].client()("ZINCRBY", "board", 5, "ada") == "305"
+        assert us[1].client()("ZREM", "board", "ada") == 1
+    wait_for_regions(eu[0])
+
+
+def test_a_removal_does_not_affect_a_score_that_it_has_not_seen(cluster):
+    network = Network(cluster)
+    eu, us = network.linked_regions(5)
+    remove_a_concurrent_score(network, eu, us, 100)
+    assert [node.client()("ZSCORE", "board", "ada") for node in eu + us] == ["305"] * 10
+
+
+@pytest.mark.long
+def test_a_comparison_settles_a_fractional_score_that_was_removed_during_an_increment(cluster):
+    network = Network(cluster)
+    eu, us = network.linked_regions(anti_entropy="20s")
+    remove_a_concurrent_score(network, eu, us, "1.5")
+
+    def scores():
+        return {node.client()("ZSCORE", "board", "ada") for node in eu + us}
+
+    print(f"  before the comparison: {scores()}")
+    until(lambda: scores() in ({None}, {"305"}), "the regions agree", 120, interval=1)
 
 
 @pytest.mark.long
