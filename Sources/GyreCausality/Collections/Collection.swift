@@ -60,10 +60,14 @@ package struct Collection: Equatable, Sendable {
     package init(_ kind: Kind) { self.kind = kind }
 
     init(_ kind: Kind, members: [Member], seen: VersionVector, dots: [Dot]) {
+        self.init(kind, tree: RankedTree(members), seen: seen, dots: dots)
+    }
+
+    init(_ kind: Kind, tree: RankedTree<Member>, seen: VersionVector, dots: [Dot]) {
         self.kind = kind
         self.seen = seen
         self.dots = dots
-        self.replaceAll(with: members)
+        self.replaceTree(with: tree)
     }
 
     package static func == (a: Collection, b: Collection) -> Bool {
@@ -340,8 +344,11 @@ package struct Collection: Equatable, Sendable {
         self.ending += (member?.end == nil ? 0 : 1) - (old?.end == nil ? 0 : 1)
     }
 
-    private mutating func replaceAll(with members: [Member]) {
-        (self.tree, self.size) = (RankedTree(members), members.count)
+    private mutating func replaceAll(with members: [Member]) { self.replaceTree(with: RankedTree(members)) }
+
+    private mutating func replaceTree(with tree: RankedTree<Member>) {
+        self.tree = tree
+        self.size = tree.count
         (self.changes, self.unsettled, self.isShifted, self.ranks, self.hashes) = (nil, [], false, nil, nil)
         var (bytes, ending, hasNumber, sums) = (0, 0, false, SegmentSums())
         self.tree.visit { member in

@@ -75,8 +75,8 @@ extension Collection {
             else { return nil }
             hidden = numbers
         }
-        guard let (members, seen) = try? Self.members(&reader, own), reader.readableBytes == 0 else { return nil }
-        self.init(kind, members: members, seen: seen, dots: own.map { [$0.dot] } ?? [])
+        guard let (tree, seen) = try? Self.members(&reader, own), reader.readableBytes == 0 else { return nil }
+        self.init(kind, tree: tree, seen: seen, dots: own.map { [$0.dot] } ?? [])
         self.hidden = hidden
     }
 
@@ -110,7 +110,7 @@ extension Collection {
         let (members, seen) = try Self.members(&reader, own)
         var removed: [ByteBuffer] = []
         while reader.readableBytes > 0 { removed.append(try reader.readCounted(bytesMax: Self.keyBytesMax)) }
-        return Change(members: members, removed: removed, seen: seen, hidden: hidden)
+        return Change(members: members.all, removed: removed, seen: seen, hidden: hidden)
     }
 
     /// The members that an entry of a journal puts; nil if it cannot be read.
@@ -152,22 +152,31 @@ extension Collection {
 
     private static func members(
         _ reader: inout ByteReader, _ own: Origin?
-    ) throws(DecodeError) -> ([Member], seen: VersionVector) {
+    ) throws(DecodeError) -> (RankedTree<Member>, seen: VersionVector) {
         guard try reader.readFixed(as: UInt8.self) == Self.form else { throw .invalid(field: "collection form") }
         let seen = try VersionVector(decoding: &reader)
         let count = try reader.readVarint()
         guard count <= UInt64(reader.readableBytes / 3) else { throw .truncated }
+        // Members are decoded directly into the leaves, because copying them takes as long as decoding them.
+        let width = RankedTree<Member>.initialWidth
+        var leaves: [[Member]] = []
         var members: [Member] = []
         // As a rule one is added next.
-        members.reserveCapacity(Int(count) + 1)
+        members.reserveCapacity(min(Int(count) + 1, width))
         for _ in 0..<Int(count) {
             let member = try Self.member(&reader, own, seen)
             guard members.isEmpty || members[members.count - 1].precedes(member) else {
                 throw .invalid(field: "order of members")
             }
+            // A member stays in the same leaf as its rivals.
+            if members.count == width, members[width - 1].key != member.key {
+                leaves.append(members)
+                members = []
+                members.reserveCapacity(width)
+            }
             members.gather(member)
         }
-        return (members, seen)
+        return (leaves.isEmpty ? RankedTree(members) : RankedTree(leaves: leaves + [members]), seen)
     }
 
     private static func member(

@@ -38,7 +38,7 @@ package struct Ranking: Sendable {
         members.visit { all.append(byHash ? Scored(hashing: $0.pointee) : Scored($0.pointee)) }
         // Members are in the order of their bytes already, so numbers alone are compared and moved.
         let order = all.indices.map { (score: all[$0].score, place: $0) }.sorted { $0 < $1 }
-        self.tree = RankedTree(order.map { all[$0.place] })
+        self.tree = RankedTree(leaves: RankedTree<Scored>.runs(order).map { run in run.map { all[$0.place] } })
     }
 
     /// How many there are.

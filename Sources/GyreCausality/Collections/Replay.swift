@@ -91,25 +91,31 @@ extension Collection {
             if self.hasSeen(entry.dot) { continue }
             var theirs = Collection(self.kind, members: change.members, seen: change.seen, dots: [entry.dot])
             theirs.hidden = change.hidden
-            let keys = Set(change.members.map(\.key) + change.removed).sorted { Self.order($0, $1) < 0 }
-            var part = Collection(self.kind, members: keys.compactMap(self.member), seen: self.seen, dots: self.dots)
-            part.hidden = self.hidden.restricted(to: keys)
-            part.joinWithNumbers(theirs)
-            for key in keys { self.adopt(key, from: part) }
-            self.see(all: part)
+            self.join(theirs, under: change.members.map(\.key) + change.removed)
         }
         return true
     }
 
     /// Joins a whole collection. Only the members that this changes become part of `changes`.
     package mutating func join(whole other: Collection) {
-        var joined = self
-        joined.joinWithNumbers(other)
-        let ownKeys = self.members[0..<self.count(at: 0)].map(\.key)
-        let joinedKeys = joined.members[0..<joined.count(at: 0)].map(\.key)
-        for key in ownKeys where joined.member(key) == nil { self.adopt(key, from: joined) }
-        for key in joinedKeys + joined.hidden.all.map(\.key) { self.adopt(key, from: joined) }
-        self.see(all: joined)
+        let keys = self.members.keys(differingFrom: other.members, precedes: Member.keyPrecedes) { $0.isSame(as: $1) }
+        self.join(other, under: keys + self.hidden.keys(differingFrom: other.hidden))
+    }
+
+    /// Joins the members with these keys. A join of the whole collections must not change any other member.
+    private mutating func join(_ other: Collection, under keys: [ByteBuffer]) {
+        let keys = Set(keys).sorted { Self.order($0, $1) < 0 }
+        var part = self.restricted(to: keys)
+        part.joinWithNumbers(other.restricted(to: keys))
+        for key in keys { self.adopt(key, from: part) }
+        self.see(all: part)
+    }
+
+    /// The keys must be sorted and unique.
+    private func restricted(to keys: [ByteBuffer]) -> Collection {
+        var part = Collection(self.kind, members: keys.compactMap(self.member), seen: self.seen, dots: self.dots)
+        part.hidden = self.hidden.restricted(to: keys)
+        return part
     }
 
     private mutating func adopt(_ key: ByteBuffer, from joined: Collection) {
@@ -130,9 +136,17 @@ extension Collection {
 }
 
 extension Collection.Member {
+    fileprivate static func keyPrecedes(_ a: Self, _ b: Self) -> Bool {
+        a.outline == b.outline ? Collection.order(a.key, b.key) < 0 : a.outline < b.outline
+    }
+
     fileprivate static func areSame(_ a: Self?, _ b: Self?) -> Bool {
         guard let a, let b else { return a == nil && b == nil }
-        return a.origin == b.origin && a.content == b.content && a.end == b.end
-            && (a.rivals ?? []).elementsEqual(b.rivals ?? []) { Self.areSame($0, $1) }
+        return a.isSame(as: b)
+    }
+
+    fileprivate func isSame(as other: Self) -> Bool {
+        self.origin == other.origin && self.content == other.content && self.end == other.end
+            && (self.rivals ?? []).elementsEqual(other.rivals ?? []) { $0.isSame(as: $1) }
     }
 }
