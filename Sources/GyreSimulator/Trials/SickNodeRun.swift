@@ -132,7 +132,8 @@ final class SickNodeRun {
     private func checkErrors() {
         let failed = self.clients.samples.filter { $0.failure != nil }
         let excused = self.faultAt..<(self.trial.protectsClients ? self.faultAt.advanced(by: Self.grace) : self.now)
-        let unexcused = failed.filter { !excused.contains($0.sentAt) }
+        let early = failed.filter { excused.contains($0.sentAt) }
+        let unexcused = failed.filter { !excused.contains($0.sentAt) && !early.contains(where: $0.wasRefused(behind:)) }
         self.report.lines.append("\(failed.count) of \(self.clients.samples.count) commands failed")
         guard !unexcused.isEmpty else { return }
         let examples = unexcused.prefix(Self.examplesMax).map(self.text(of:)).joined(separator: "; ")
