@@ -34,7 +34,7 @@ struct RankedTree<Element: Keyed>: Sendable {
 
     /// Takes sorted elements that are already divided into leaves, and does not copy them.
     init(leaves: [[Element]]) {
-        assert(leaves.allSatisfy { (1...Self.widthMax).contains($0.count) })
+        precondition(leaves.allSatisfy { (1...Self.widthMax).contains($0.count) })
         var level = leaves.map { RankedTree($0) }
         while level.count > 1 { level = Self.runs(level).map { RankedTree(children: $0) } }
         self = level.first ?? RankedTree()
