@@ -43,7 +43,8 @@ def disk(nodes):
 @pytest.mark.long
 @pytest.mark.timeout(SECONDS + 600)
 def test_expiring_sessions_use_bounded_resources(cluster):
-    nodes = cluster(3, expiry_delay=os.environ.get("GYRE_SESSIONS_DELAY", "10s"))
+    # The default cache depends on the machine's memory, and can take longer than this test to fill.
+    nodes = cluster(3, cache="128MiB", expiry_delay=os.environ.get("GYRE_SESSIONS_DELAY", "10s"))
     clients = [node.client() for node in nodes]
     watcher = nodes[0].client()
     samples, sent, began = [], 0, time.monotonic()
