@@ -34,11 +34,25 @@ struct CopyTrial {
         try self.check(Array(self.originals), keysExist: true)
 
         try self.write(Self.keys.map { "DEL \($0)" })
+        // A node that has stored nothing since the copy is not outdated, and may link until its region unlinks itself.
+        try self.write(self.keyOfEachMember().map { "SET \($0) v" })
         // The other regions learn from pings how far the disks have come, and the tombstones are collected.
         try self.regions.wait(.seconds(3))
         try self.regions.putBack(self.victim)
         try self.disturb(self.victim, until: .putBack, commands: [])
         try self.check(self.originals.filter { $0 != self.victim }, keysExist: false)
+    }
+
+    /// For each member of the copied region, a key that it owns.
+    private func keyOfEachMember() -> [String] {
+        let world = self.regions.worlds[self.victim]
+        let candidates = (0..<1_000).lazy.map { "owned\($0)" }
+        return world.members.compactMap { machine in
+            candidates.first { key in
+                guard let name = RedisHistory.name(key) else { return false }
+                return world.owners(of: name).contains(machine.index)
+            }
+        }
     }
 
     /// Runs commands in the original of the copy, and waits until all regions have the result.

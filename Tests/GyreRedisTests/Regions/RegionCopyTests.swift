@@ -58,6 +58,24 @@ struct RegionCopyTests {
         #expect(regions.clusters[0].storedNames == [])
     }
 
+    /// Two of the five nodes do not own the key, so their disks are not outdated.
+    @Test func nodesWithUnchangedDisksAreUnlinkedWithTheirRegion() throws {
+        let regions = try LinkedRegions.linked([1, 5])
+        try regions.ask(["SET a 1"], in: 1)
+        try regions.settle()
+        try regions.wait(.seconds(3))
+        regions.clusters[1].copyDisks()
+        try regions.ask(["DEL a"], in: 0)
+        try regions.expectNoName { _ in true }
+        try regions.wait(.seconds(2))
+        try regions.putBack(1)
+        try regions.wait(.seconds(10))
+        #expect(regions.removals(in: 1) == Array(repeating: .putBack, count: 5))
+        #expect(regions.links(of: 0).map(\.connected) == [0])
+        #expect(try regions.ask(["GET a"], in: 1) == "$1 1")
+        #expect(regions.clusters[0].storedNames == [])
+    }
+
     /// The first start leases new dots, after which only its recorded life shows that the disk was behind.
     @Test(arguments: 1...4)
     func aRegionThatIsPutBackAndLosesPowerAtOnceUnlinksItself(steps: Int) throws {
