@@ -151,6 +151,25 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
     assert "All 16384 slots covered" in report
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_redis_py_lists_a_hash_tag_although_it_never_reloads_from_the_refusing_node(cluster, protocol):
+    nodes = cluster(5, partitions=16, resp_cluster="on")
+    seed = listing_node(nodes)
+    victim = next(node for node in nodes if node is not seed)
+    with redis_py(seed) as client:
+        tags = [key for key in KEYS if client.get_node_from_key(key).port == victim.ports["resp"]]
+    victim.kill()
+    agreed_map(nodes)
+    with redis_py(seed, protocol=protocol, dynamic_startup_nodes=False) as client:
+        tag = next(tag for tag in tags if client.get_node_from_key(tag).port != seed.ports["resp"])
+        key = f"{{{tag}}}:a"
+        client.set(key, 1)
+        nodes.start()
+        agreed_map(nodes)
+        assert list(client.scan_iter(match=f"{{{tag}}}:*")) == [key]
+
+
 def test_cluster_clients_use_tls_and_log_in(cluster):
     nodes = cluster(2, partitions=16, resp_cluster="on", certificates=True)
     nodes[0].add_user("shop", "read,write,list:redis")
