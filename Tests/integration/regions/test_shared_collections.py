@@ -101,9 +101,9 @@ def test_the_average_cost_includes_the_rewrites_of_the_journal(cluster):
     print(f"  {board.command_count} commands, {bytes_per_command:.0f} bytes each, lag of at most {max(board.lags):.2f} s")
     assert board.failures == []
     assert bytes_per_command <= LINK_BYTES_PER_COMMAND_MAX
-    assert max(board.lags) < 1
     board.check_scores()
     check_memory(eu + us)
+    assert max(board.lags) < 1
 
 
 @pytest.mark.long
