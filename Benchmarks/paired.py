@@ -48,6 +48,8 @@ class Workload:
     clients: int = 64
     pipeline: int = 1
     keys: int = KEY_COUNT
+    # Multiplies the duration of a round.
+    duration_factor: int = 1
 
     def request(self, system: System) -> str:
         is_read = self.commands.startswith("GET")
@@ -98,5 +100,5 @@ def medians(measurements: Sequence[Callable[[], tuple[float, ...]]], rounds: int
 
 
 def alternate(rig: Rig, runs: list[tuple[System, Workload]], schedule: Schedule) -> list[Figures]:
-    measurements = [partial(measure, rig, system, workload, schedule.seconds) for system, workload in runs]
+    measurements = [partial(measure, rig, system, workload, schedule.seconds * workload.duration_factor) for system, workload in runs]
     return [Figures(*figures) for figures in medians(measurements, schedule.rounds)]

@@ -24,7 +24,8 @@ PIPELINED_HSET = Workload("`HSET`, pipelines of 16", ROWS["HSET"], pipeline=16)
 PIPELINED_GET = Workload("`GET`, pipelines of 16", ROWS["GET"], pipeline=16)
 SINGLE_SET = Workload("`SET`, one client", ROWS["SET"], clients=1)
 SINGLE_GET = Workload("`GET`, one client", ROWS["GET"], clients=1)
-LARGE_SET = Workload("`SET` of 100 kB, 1,000 keys", "SET large:KEY VALUE100000", keys=1000)
+# Valkey's AOF rewrite continues after its own round, and would occupy the disk for most of a short round of the next system.
+LARGE_SET = Workload("`SET` of 100 kB, 1,000 keys", "SET large:KEY VALUE100000", keys=1000, duration_factor=10)
 
 
 @dataclass(frozen=True)
