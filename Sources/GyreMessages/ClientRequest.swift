@@ -181,7 +181,11 @@ package indirect enum WriteRequest: Hashable, Sendable {
     package var isPlainSet: Bool {
         @inline(never) get {
             guard case .put(let put) = self, case .overwrite = put.seen else { return false }
-            return !put.ifAbsent && put.time == nil && !put.skipsClientLimits && put.metadata.isOfPlainValue
+            guard !put.ifAbsent, put.time == nil, !put.skipsClientLimits else { return false }
+            if put.metadata.isOfPlainValue { return true }
+            // `EXAT` and `PXAT` add an intent that contains only the expiry.
+            guard let expiry = put.metadata.intent?.expiry else { return false }
+            return put.metadata == VersionMetadata.none.intending(Intent(expiry: expiry))
         }
     }
 

@@ -70,6 +70,29 @@ struct StringTests {
             !cluster.takeRequests().contains { if case .get(let get) = $0.request { get.lock != nil } else { false } })
     }
 
+    /// Some of these writes are forwarded to an owner, and some wait for an earlier command.
+    @Test(arguments: [3, 5], ["EXAT 4102444800", "PXAT 4102444800000"])
+    func aDelayDoesNotPostponeAnAbsoluteExpiry(nodes: Int, option: String) throws {
+        let cluster = try RedisCluster(nodes: nodes)
+        for node in 0..<nodes {
+            let client = cluster.connect(node)
+            for earlier in [[], ["GET k"], ["INCR k"]] {
+                try cluster.ask(client, earlier + ["SET k 1 \(option)"])
+                #expect(try cluster.ask(client, ["PEXPIRETIME k"]) == ":4102444800000")
+            }
+        }
+    }
+
+    @Test(arguments: [3, 5])
+    func anAbsoluteExpiryKeepsTheOrderOfStrictSets(nodes: Int) throws {
+        let cluster = try RedisCluster(nodes: nodes, format: .newest, isStrict: true)
+        for node in 0..<nodes {
+            let client = cluster.connect(node)
+            try cluster.ask(client, ["SET k 1", "SET k 2", "SET k 3 EXAT 4102444800", "SET k 4"])
+            #expect(try cluster.ask(client, ["GET k", "TTL k"]) == "$1 4 :-1")
+        }
+    }
+
     /// The first may be refused by the owner of before, and reach the next one after the second.
     @Test func setOneKeyInTurnWhileTheRingChanges() throws {
         let cluster = try RedisCluster(nodes: 2)

@@ -275,10 +275,15 @@ package final class Client {
     }
 
     /// A put over whatever is there.
-    func put(_ value: ByteBuffer, under name: ObjectName, ttl: UInt64?) -> ClientRequest {
-        .put(
-            PutRequest(id: self.state.nextID(), name: name, seen: .overwrite, value: value, timeToLiveMilliseconds: ttl)
-        )
+    ///
+    /// The TTL begins when the coordinator stores the value. An absolute `expiry` overrides it, so that no delay postpones it.
+    func put(_ value: ByteBuffer, under name: ObjectName, ttl: UInt64?, expiry: UInt64? = nil) -> ClientRequest {
+        var put = PutRequest(
+            id: self.state.nextID(), name: name, seen: .overwrite, value: value, timeToLiveMilliseconds: ttl)
+        if let expiry, self.service.host.mergesByRules(name) {
+            put.metadata = put.metadata.intending(Intent(expiry: expiry))
+        }
+        return .put(put)
     }
 
     /// Deletes what buckets hold, once that is in the audit log.

@@ -106,7 +106,7 @@ enum Strings {
         let now = client.service.host.clusterTime.milliseconds
         let options = try SetOptions(arguments, from: 3, at: now)
         guard options.isUnconditional, let expiry = options.expiry, expiry > now else { return nil }
-        return client.put(arguments[2], under: name, ttl: expiry - now)
+        return client.put(arguments[2], under: name, ttl: expiry - now, expiry: options.isExpiryAbsolute ? expiry : nil)
     }
 
     @Sendable private static func set(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
@@ -205,6 +205,8 @@ extension Transaction {
 private struct SetOptions {
     /// In milliseconds since 1970.
     var expiry: UInt64?
+    /// Whether the expiry was given with `EXAT` or `PXAT`.
+    var isExpiryAbsolute = false
     var (keepsTTL, onlyIfNew, onlyIfThere, returnsOld) = (false, false, false, false)
     /// The value that the key must have (`IFEQ`).
     var expected: ByteBuffer?
@@ -231,6 +233,7 @@ private struct SetOptions {
                     throw .syntax
                 }
                 self.expiry = try form.expiry(arguments, index, at: now, atLeast: 1)
+                self.isExpiryAbsolute = form.isMoment
                 index += 1
             }
         }
