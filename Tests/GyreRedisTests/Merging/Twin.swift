@@ -90,7 +90,11 @@ struct Twin {
 
     mutating func noteDrop(_ context: VersionVector) { self.dropped = self.known(context) }
 
-    func isAllKnown(_ context: VersionVector) -> Bool { self.known(context).count == self.writes.count }
+    /// Whether the context covers every write of a client. A round may begin a joining write at any time.
+    func hasAllCommands(_ context: VersionVector) -> Bool {
+        let missing = Set(self.writes.indices).subtracting(self.known(context))
+        return missing.allSatisfy { if case .settle = self.writes[$0].edit { true } else { false } }
+    }
 
     private func known(_ context: VersionVector) -> Set<Int> {
         self.dropped.union(self.writes.indices.filter { context.covers(self.writes[$0].dot) })

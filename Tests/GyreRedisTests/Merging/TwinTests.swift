@@ -97,8 +97,11 @@ private final class Sites {
                 let version = record.versions.first(where: { $0.dot == put.dot }),
                 var edit = Self.isJoin(put) ? .settle : self.edits[name]
             else { return }
-            // A plain `SET` travels with its TTL, and gets its expiry from the coordinator.
-            if case .set(let value, _) = edit { edit = .set(value, end: version.expiry?.milliseconds) }
+            switch edit {
+            // A node writes its own delete marker when it joins siblings of which nothing is left. That must remove nothing.
+            case .add, .set, .expire: if put.metadata.isEnding { edit = .settle }
+            case .delete, .remove, .settle: break
+            }
             let context = if case .given(let given) = seen { given } else { record.context }
             self.twins[name, default: Twin()].add(edit, version, seen: context, at: now.milliseconds)
         case (.endings, .listed(let page)):
@@ -170,7 +173,7 @@ private final class Sites {
         try self.pass(.seconds(15))
         try wait { Set($0).count == 1 }
         try self.check()
-        for name in names { #expect(self.twins[name]?.isAllKnown(self.records(of: name)[0].context) == true) }
+        for name in names { #expect(self.twins[name]?.hasAllCommands(self.records(of: name)[0].context) == true) }
         let client = self.cluster.connect()
         for (command, reply) in [("FLUSHDB", "+OK"), ("DBSIZE", ":0")] {
             client.send([command])
