@@ -20,10 +20,11 @@ package struct MissingReplicas: Sendable {
         self.awaited = removed.isEmpty ? [] : Self.blockers(status, ring?.state).map(\.name).sorted()
     }
 
-    /// A ring change needs every current and future owner that has not been removed or replaced.
+    /// The rebuild needs every current owner, future owner and leaving node that has not been removed or replaced.
     private static func blockers(_ status: ClusterStatus, _ state: RingState?) -> [MemberRecord] {
         let members = status.members
-        let needed = Set(status.owners.map(\.node) + (state?.participants ?? []))
+        let leavers = members.filter { $0.state == .leaving }.map(\.node)
+        let needed = Set(status.owners.map(\.node) + (state?.participants ?? []) + leavers)
             .subtracting(members.compactMap(\.replaces))
         return members.filter { needed.contains($0.node) && status.isDown($0) }
     }

@@ -24,15 +24,20 @@ package struct LastCopies: Hashable, Sendable {
         let replicas = ReplicaHolders(base: base, next: next, state: state, members: members)
         // A substitute that is still rebuilding lacks the data of the disk before it.
         let places = gone + gone.map { replicas.acting(for: $0) }.filter { replicas.isRebuilding($0) }
+        // A removed owner may never have copied a partition from the leaving node that it displaced.
+        let leavers = members.filter { $0.state == .leaving && gone.contains($0.node) }.map(\.node)
+        let removed = Set(members.filter { $0.state == .removed }.map(\.node))
         var partitions = 0
         var owning = Set<NodeID>()
         for index in 0..<base.options.partitionCount {
             let partition = PartitionID(index: index)
-            guard replicas.owners(of: partition).contains(where: places.contains) else { continue }
+            let owners = replicas.owners(of: partition)
+            let displaced = owners.contains(where: removed.contains) ? leavers : []
+            guard owners.contains(where: places.contains) || !displaced.isEmpty else { continue }
             let holders = replicas.holders(of: partition)
             if holders.contains(where: { !places.contains($0) && replicas.hasCopy($0) && isUp($0) }) { continue }
             partitions += 1
-            owning.formUnion(holders)
+            owning.formUnion(holders + displaced)
         }
         guard partitions > 0 else { return nil }
         self.partitions = partitions

@@ -31,6 +31,17 @@ import Testing
         #expect(try self.lost(0, state, replicas: 1) == nil)
     }
 
+    @Test mutating func aLeavingNodeHasTheLastCopyIfItsSuccessorWasRemoved() throws {
+        self.members[0].state = .leaving
+        let state = RingState(version: 2, base: self.owners([1]), next: self.owners([2]))
+        #expect(try self.lost(0, state, replicas: 1) == nil)
+        self.members[1].state = .removed
+        #expect(try self.lost(0, state, replicas: 1) == 16)
+        #expect(try self.lost(2, state, replicas: 1) == nil)
+        let shared = RingState(version: 2, base: self.owners([1, 2]), next: nil)
+        #expect(try self.lost(0, shared, replicas: 2) == nil)
+    }
+
     @Test mutating func aNewDiskCountsOnceItIsWholeAndARemovedNodeNever() throws {
         let state = RingState(version: 1, base: self.owners([0, 1]), next: nil)
         #expect(try self.lost(0, state, replicas: 2) == nil)

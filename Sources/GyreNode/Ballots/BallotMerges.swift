@@ -17,6 +17,8 @@ struct BallotMerge {
         case copy
         /// A copy for a partition that is compared with all its owners before this node counts for it.
         case filling
+        /// A copy for a partition that cannot be locked until it has been fetched from every node that may store it.
+        case unverifiable
         /// A copy whose verification has stored a higher ballot here. It is not verified again.
         case outdated
         /// A majority has accepted its ballot, so no promise can be broken by storing it.
@@ -47,6 +49,7 @@ extension Node {
         case .peer(_, _, _, .proposal): standing = .proposal
         case .peer(let node, let tag, _, .confirmation): standing = .confirmation(holder: node, tag: tag)
         case .verification: standing = .chosen
+        case .exchange(_, isRingChange: true) where self.lacksMajority(for: entry.name.token): standing = .unverifiable
         case .exchange(_, isRingChange: true):
             let base = self.ringChange.baseRing
             if !base.owners(of: base.partition(of: entry.name.token)).contains(self.me) { standing = .filling }
@@ -87,7 +90,7 @@ extension Node {
 
         var promised = promise?.earlier ?? .zero
         switch merge.standing {
-        case .chosen: promised = .zero
+        case .chosen, .unverifiable: promised = .zero
         case .filling: break
         case .proposal, .confirmation, .copy, .outdated:
             if !self.isRebuilding(merge.name.token) { promised = max(promised, self.ballots.counter.promiseFloor) }

@@ -90,9 +90,10 @@ extension Node {
         self.ballots.promises[name] = promise
     }
 
-    /// Whether this node is an owner that has every record which it has accepted for the key.
+    /// Whether this node is an owner that has every record which it has accepted for the key, and keeps its promises.
     func mayPromise(for name: ObjectName) -> Bool {
         self.clusterID != nil && !self.isRebuilding(name.token) && !self.isForeign(name.token)
+            && !self.lacksMajority(for: name.token)
     }
 
     /// Promises a ballot to a transaction that holds the lock and is about to vote. Returns false if the ballot is too low.

@@ -21,7 +21,13 @@ enum Chore {
 extension Node {
     mutating func begin(_ chore: Chore, _ id: RequestID, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan) {
         let headOnly = if case .settle = chore { false } else { true }
-        self.beginLock(id, GetRequest(name: name, headOnly: headOnly), put: nil, chore: chore, target, timeout: timeout)
+        var get = GetRequest(name: name, headOnly: headOnly)
+        if case .verify = chore {
+            // The bucket may require all owners, and a ring change would then wait forever for a removed one.
+            get.reads = .quorum
+            get.primaryReads = .one
+        }
+        self.beginLock(id, get, put: nil, chore: chore, target, timeout: timeout)
     }
 
     /// The object is locked and read.

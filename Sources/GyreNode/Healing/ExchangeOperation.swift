@@ -56,6 +56,8 @@ struct ExchangeOperation {
     let peer: NodeID
     let partition: Int
     let purpose: ExchangePurpose
+    /// Whether the peer is not a current owner of the partition, so that nothing is sent to it.
+    var isFetchOnly = false
     /// Whether something that was fetched could not be merged here; with `needsFullDelivery`, also something that was sent.
     var hasLeftOut = false
     var machine: ExchangeMachine

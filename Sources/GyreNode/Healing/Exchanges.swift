@@ -23,6 +23,10 @@ extension Node {
             ExchangeOperation(
                 peer: peer, partition: partition, purpose: purpose, machine: machine, began: self.now.instant,
                 deadline: self.now.instant.advanced(by: self.options.exchange.timeout)))
+        if purpose.isRingChange {
+            let owners = self.ringChange.baseRing.owners(of: PartitionID(index: partition))
+            self.healing.exchanges[index].isFetchOnly = !owners.contains(peer)
+        }
         let step = self.healing.exchanges[index].machine.start(root: root)
         self.follow(index, step)
         return true
@@ -158,6 +162,9 @@ extension Node {
             let next: ExchangeMachine.Step =
                 switch answer {
                 case .same: self.healing.exchanges[index].machine.onRoot(.same, own: tree)
+                // The peer stores nothing of the partition, so there is nothing to fetch.
+                case .inners(Self.emptyInners) where self.healing.exchanges[index].isFetchOnly:
+                    self.healing.exchanges[index].machine.onRoot(.same, own: tree)
                 case .inners(let words): self.healing.exchanges[index].machine.onRoot(.inners(words), own: tree)
                 case .leaves(let words):
                     self.healing.exchanges[index].machine.onLeaves(
@@ -190,6 +197,8 @@ extension Node {
             self.follow(index, next)
         }
     }
+
+    private static let emptyInners = [UInt64](repeating: 0, count: MerkleShape.fanOut)
 
     /// The leaves of an answer, in groups of 32 under the inners that were asked for.
     private static func groups(_ words: [UInt64], _ mask: UInt32) -> [LeafGroup] {
@@ -255,6 +264,7 @@ extension Node {
             self.healing.exchanges[index].asked = names
             return self.ask(index, .records(names))
         }
+        if self.healing.exchanges[index].isFetchOnly { self.healing.exchanges[index].push = [] }
         if !self.healing.exchanges[index].push.isEmpty {
             let read = self.healing.exchanges[index].read
             let fitting = ExchangeOptions.fitting(

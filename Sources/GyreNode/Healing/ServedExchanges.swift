@@ -12,6 +12,8 @@ extension Node {
     ) {
         if self.otherRing != nil, let step = question.ringStep { self.visit(step) }
         let asker = ExchangeAsker.node(node, tag: tag, step: step)
+        // The peer has not heard of the removal yet, and would rely on a copy that may never have been complete.
+        if self.isBanned { return self.answer(asker, .notReady) }
         if case .objects = question, self.healing.throttle.delays(.serving, at: self.now.instant) {
             return self.delayPage(question, of: partition, asker)
         }

@@ -64,12 +64,13 @@ struct RingSync {
         let to: UInt64
         let banned: [NodeID]
         let substitutes: [RingChangeState.Substitute]
+        let leavers: [NodeID]
     }
 
     let plan: Plan
     /// What the comparisons run for.
     let purpose: ExchangePurpose
-    /// By partition: the owners it was not compared with yet; nil once it is whole.
+    /// By partition: the nodes that it has not been compared with yet; nil once it is complete.
     var waiting: [Int: [NodeID]]
     /// Partitions that were compared with one owner at least.
     var begun: Set<Int> = []

@@ -212,7 +212,9 @@ extension Node {
     package var ringWaitsFor: [NodeID] {
         for stage in RingStage.allCases {
             let late = self.ringChange.laggards(stage, self.ringChange.state)
-            if !late.isEmpty { return late }
+            guard !late.isEmpty else { continue }
+            guard stage == .synced else { return late }
+            return late + self.awaitedLeavers.filter { !self.isReachable($0) }
         }
         return []
     }

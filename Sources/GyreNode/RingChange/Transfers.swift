@@ -22,7 +22,7 @@ extension Node {
         guard let next = self.ringChange.nextRing else { return nil }
         return RingSync.Plan(
             version: self.ringChange.state.version, from: self.ringChange.baseRing.hash, to: next.hash,
-            banned: self.ringChange.banned, substitutes: self.ringChange.substitutes)
+            banned: self.ringChange.banned, substitutes: self.ringChange.substitutes, leavers: self.awaitedLeavers)
     }
 
     /// Plans the comparisons, once everybody knows, and anew when what they were planned for has changed.
@@ -39,6 +39,8 @@ extension Node {
         var sync = RingSync(plan: plan, purpose: purpose, waiting: [:], began: self.now.instant)
         var part = ComparisonPlan(
             purpose: purpose, coordinator: self.me, pairs: [], patientUntil: .distantFuture)
+        let holders = self.possibleHolders
+        var fromOthers: [Int: [NodeID]] = [:]
         var gainedByAll = 0
         for index in 0..<self.options.partitionCount {
             let partition = PartitionID(index: index)
@@ -51,8 +53,13 @@ extension Node {
             sync.gained += 1
             let sources = before.filter { $0 != self.me && !self.ringChange.isBanned($0) }
             if !sources.isEmpty { sync.waiting[index] = sources }
+            let others = self.hasRemovedOwner(partition) ? holders.filter { !before.contains($0) } : []
+            if !others.isEmpty { fromOthers[index] = others }
         }
-        part.pairs = self.roundsOfPairs(sync.waiting, ownersMost: base.ownersPerPartition)
+        // Pairs are taken from the end, so the previous owners come first.
+        part.pairs = self.roundsOfPairs(fromOthers, ownersMost: fromOthers.isEmpty ? 0 : holders.count)
+        part.pairs += self.roundsOfPairs(sync.waiting, ownersMost: base.ownersPerPartition)
+        sync.waiting.merge(fromOthers, uniquingKeysWith: +)
         sync.pace(share: Double(sync.gained) / Double(max(1, gainedByAll)), options: self.options.ringChange)
         part.counts.planned = UInt64(part.pairs.count)
         sync.planned = part.pairs.count
@@ -61,14 +68,14 @@ extension Node {
         if !part.pairs.isEmpty { self.healing.plans.append(part) }
     }
 
-    /// A partition was compared with one of its owners of before.
+    /// A partition was compared with one of the nodes that it is fetched from.
     mutating func noteSynced(_ operation: ExchangeOperation) {
         self.visit(.comparisonDone)
         guard let sync = self.ringChange.sync, sync.purpose == operation.purpose,
             var sources = sync.waiting[operation.partition]
         else { return }
         sources.removeAll { $0 == operation.peer }
-        self.ringChange.sync?.begun.insert(operation.partition)
+        if !operation.isFetchOnly { self.ringChange.sync?.begun.insert(operation.partition) }
         self.ringChange.sync?.waiting[operation.partition] = sources.isEmpty ? nil : sources
         self.ringChange.sync?.bytes += operation.bytes
         self.ringChange.sync?.keys += operation.keysRepaired

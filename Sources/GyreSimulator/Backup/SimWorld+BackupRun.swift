@@ -15,11 +15,6 @@ extension SimulationPlan {
         if options.faults.contains(.replicas), self.nodeCount >= 3, !options.hasAllFaults || random.chance(1, in: 5) {
             self.drawReplicas(options, &random)
         }
-        // A change to N = 2 can stall after a removal (docs/operating/replicas.md), and the run would never converge.
-        if self.faults.contains(.membership), self.replicaChoices.contains(2) {
-            self.faults.removeAll { $0 == .replicas }
-            self.replicaChoices = []
-        }
         if options.faults.contains(.pause), random.chance(1, in: 2) { self.faults.append(.pause) }
         self.hasDefaultQuorum = true
         self.reads = self.replicas / 2 + 1
