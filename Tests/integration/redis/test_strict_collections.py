@@ -174,6 +174,8 @@ def test_hash_above_32_mib_is_trimmed_copied_and_needs_a_strict_database(cluster
 
     copy_through_files(nodes, queue, tmp_path)
     assert client("RENAME", "big", "other") == "OK"
+    # The owners are still storing the copy, and a command that waits too long for them is refused.
+    until(lambda: is_in_sync(nodes, "other"), "all owners have stored the renamed hash")
     assert client("DEL", "other") == 1
     until(lambda: gyre(nodes, "strict-redis", "off", code=None).code == 0, "strict-redis can be turned off")
 
