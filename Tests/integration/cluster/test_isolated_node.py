@@ -10,7 +10,9 @@ def test_isolated_node_sheds_its_clients_once(cluster):
     assert idle("SET", "k", "v") == "OK"
     assert node.gyre("put", "--w=all", "plain", "v").code == 0
     blocked.send([["PING"], ["BLPOP", "queue", 0]])
-    until(lambda: "blpop" in idle("CLIENT", "LIST").lower(), "the client is blocked")
+    until(lambda: "blpop" in idle("CLIENT", "LIST").lower(), "the node has received BLPOP")
+    # BLPOP fails if the peers stop during its first read. A node runs the pops of a key in order, so this waits for that read.
+    assert idle("LPOP", "queue") is None
     assert node.http("GET", "/readyz").status == 200
 
     with others[0].paused(), others[1].paused():
@@ -20,11 +22,12 @@ def test_isolated_node_sheds_its_clients_once(cluster):
         assert blocked.reply() == "PONG"
         for client in idle, blocked:
             with pytest.raises(ConnectionError):
-                client.reply()
+                pytest.fail(f"the node replied {client.reply()!r} instead of closing the connection")
 
         later = node.client()
         assert later("SENTINEL", "MASTER", "gyre")[9].startswith("s_down")
         assert is_error(later("GET", "k"), "UNAVAILABLE")
+        assert is_error(later("BLPOP", "queue", 0), "UNAVAILABLE")
         assert node.http("GET", "/buckets/default/keys/plain?r=1").text == "v"
         check = node.gyre("status", "--check", "--timeout=2s", code=1)
         assert check.stdout.startswith("not healthy: n1 is degraded (isolated): ")
