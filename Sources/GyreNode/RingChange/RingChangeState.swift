@@ -193,8 +193,8 @@ struct RingChangeState {
     var takeover = Takeover()
     /// Once banned: who said that it knows of the ban, and when first, without a break of the connection since.
     var witnesses: [NodeID: Instant] = [:]
-    /// Whether one of them still knew a while later, so that it has had time to keep it on its disk.
-    var isWitnessed = false
+    /// The witnesses that still knew of the removal a while later, and so have had time to store it.
+    var confirmedWitnesses: Set<NodeID> = []
 
     /// What the disk remembers.
     init(document: ByteBuffer?, ring: Ring) throws(RingDocumentError) {

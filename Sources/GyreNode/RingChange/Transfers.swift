@@ -320,17 +320,29 @@ extension Node {
         else { return }
         let since = self.ringChange.witnesses[node, default: self.now.instant]
         self.ringChange.witnesses[node] = since
-        if self.now.instant.since(since) >= Self.keepingTime { self.ringChange.isWitnessed = true }
+        if self.now.instant.since(since) >= Self.keepingTime { self.ringChange.confirmedWitnesses.insert(node) }
     }
 
-    /// A node that is banned ends, after one of the others had time to keep that.
+    /// Whether enough nodes have stored this node's removal for it to exit.
+    ///
+    /// A node that has left the ring needs a majority of the owners, because a single witness can lose its disk before
+    /// it tells another node. Any other node was removed by an operator, and its list of owners may be out of date.
+    private var isRemovalConfirmed: Bool {
+        let witnesses = self.ringChange.confirmedWitnesses
+        let owners = self.baseOwners.map(\.node)
+        let remaining = owners.filter { !self.ringChange.isBanned($0) }
+        if owners.contains(self.me) || remaining.isEmpty { return !witnesses.isEmpty }
+        return remaining.count(where: witnesses.contains) > remaining.count / 2
+    }
+
+    /// A removed node exits once the other nodes have had time to store its removal.
     mutating func endBanned() {
         guard let end = self.ringChange.endAt else {
             self.visit(.leaverRemoved)
             self.ringChange.endAt = self.now.instant.advanced(by: .seconds(2))
             return
         }
-        let isWitnessed = self.ringChange.isWitnessed || self.now.instant >= end.advanced(by: Self.witnessPatience)
+        let isWitnessed = self.isRemovalConfirmed || self.now.instant >= end.advanced(by: Self.witnessPatience)
         guard self.now.instant >= end, isWitnessed else {
             // One peer that has heard may stop before it tells the others, or keeps it, and nobody else would ever know.
             guard self.now.instant >= self.ringChange.farewellAt else { return }
