@@ -103,6 +103,9 @@ def filter_failure(context, failure, case, response):
     # Status 201 has a body only with returnbody=true.
     if kind in ("MissingContentType", "MalformedJson"):
         return response.status_code != 201 or bool(response.content)
+    # DELETE cancels a repair, whose progress remains readable.
+    if kind == "UseAfterFree":
+        return case.path != "/v1/repair/{id}"
     # These routes have two forms, and each ignores the parameters of the other.
     if kind == "AcceptedNegativeData" and case.method == "GET":
         if case.path == "/riak/{bucket}":
