@@ -4,6 +4,7 @@ import asyncio
 import multiprocessing
 import random
 import time
+from concurrent.futures import ProcessPoolExecutor
 from datetime import UTC, datetime
 from uuid import uuid4
 
@@ -157,8 +158,9 @@ def test_rq_due_together(ports):
     scheduler.enqueue_scheduled_jobs()
     scheduler.release_locks()
     assert len(queue) == JOBS
-    with multiprocessing.Pool(len(ports)) as pool:
-        pool.map(rq_work, ports, chunksize=1)
+    # multiprocessing.Pool would end the processes with SIGTERM, which they can miss because RQ leaves its signal handler installed.
+    with ProcessPoolExecutor(len(ports)) as pool:
+        list(pool.map(rq_work, ports))
     assert [job.return_value() for job in jobs] == [join(argument(number), number) for number in range(JOBS)]
     assert len(queue) == 0 and queue.finished_job_registry.count == JOBS
 
