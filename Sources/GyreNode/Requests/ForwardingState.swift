@@ -5,7 +5,7 @@ import GyreMessages
 ///
 /// Pipelined writes of one key stay in order because they go to one coordinator over one connection. When another owner
 /// is preferred, further writes are held until the earlier ones have ended. So is a long write, which travels over another
-/// connection.
+/// connection. A refused write also waits for the others, because its coordinator may have accepted a later one.
 struct ForwardingState {
     /// A write that has not been sent yet.
     struct HeldWrite {
@@ -16,10 +16,25 @@ struct ForwardingState {
         let deadline: Instant
     }
 
+    /// A write that its coordinator refused without any effect.
+    struct RefusedWrite {
+        let operation: ForwardOperation
+        let position: UInt64
+        let failure: Failure
+        /// Whether a later write of the same pipeline may have taken effect. A retry could then overwrite that write.
+        var isOvertaken = false
+    }
+
     private struct Line {
         var coordinator: NodeID
         var sentCount = 1
+        var lastPosition: UInt64 = 0
+        /// The highest position of a plain `SET` that may have taken effect.
+        var lastAppliedSet: UInt64 = 0
+        var refused: [RefusedWrite] = []
         var held: [HeldWrite] = []
+
+        var hasWaitingWrites: Bool { !self.held.isEmpty || !self.refused.isEmpty }
     }
 
     /// One hedge is earned by this many forwarded reads, because unlimited hedges make an overload worse.
@@ -33,47 +48,66 @@ struct ForwardingState {
     private(set) var heldCount = 0
     private var hedgeCredit = Self.readsPerHedge * Self.savedHedgesMax
 
-    /// Notes a write that is sent to `coordinator`, and returns true. If that could overtake an earlier write, it is held,
-    /// unless `write` returns nil.
+    /// Notes a write that is sent to `coordinator`, and returns its position. If that could overtake an earlier write, it
+    /// is held and the result is nil, unless `write` returns nil.
     mutating func admit(
         _ name: ObjectName, to coordinator: NodeID, isLong: Bool, orHold write: () -> HeldWrite?
-    ) -> Bool {
+    ) -> UInt64? {
         guard let index = self.lines.index(forKey: name) else {
             self.lines[name] = Line(coordinator: coordinator)
-            return true
+            return 0
         }
         let mayOvertake =
-            isLong || self.lines.values[index].coordinator != coordinator || !self.lines.values[index].held.isEmpty
+            isLong || self.lines.values[index].coordinator != coordinator || self.lines.values[index].hasWaitingWrites
         if mayOvertake, let write = write() {
             self.lines.values[index].held.append(write)
             self.heldCount += 1
-            return false
+            return nil
         }
         self.lines.values[index].coordinator = coordinator
         self.lines.values[index].sentCount += 1
-        return true
+        self.lines.values[index].lastPosition += 1
+        return self.lines.values[index].lastPosition
     }
 
-    /// A write that `admit` has let pass has ended.
-    mutating func end(_ name: ObjectName) {
+    /// A write that `admit` has let pass has ended. If `refusal` is given, the write is kept for a retry.
+    mutating func end(_ operation: ForwardOperation, refusal: Failure?) {
+        guard let position = operation.position, let name = operation.request.name else { return }
         guard let index = self.lines.index(forKey: name) else { preconditionFailure("a forwarded write has no line") }
+        if let refusal {
+            let write = RefusedWrite(operation: operation, position: position, failure: refusal)
+            self.lines.values[index].refused.append(write)
+            self.heldCount += 1
+        } else if position > self.lines.values[index].lastAppliedSet, operation.isPlainSet {
+            self.lines.values[index].lastAppliedSet = position
+        }
         self.lines.values[index].sentCount -= 1
         guard self.lines.values[index].sentCount == 0 else { return }
-        if self.lines.values[index].held.isEmpty { self.lines.remove(at: index) } else { self.released.append(name) }
+        if self.lines.values[index].hasWaitingWrites {
+            self.released.append(name)
+        } else {
+            self.lines.remove(at: index)
+        }
     }
 
-    func holdsWrites(of name: ObjectName) -> Bool { !(self.lines[name]?.held.isEmpty ?? true) }
+    func holdsWrites(of name: ObjectName) -> Bool { self.lines[name]?.hasWaitingWrites ?? false }
 
-    /// Removes the writes that need not wait any longer, in their order.
-    mutating func takeReleased() -> [HeldWrite] {
-        var writes: [HeldWrite] = []
+    /// Removes the writes that need not wait any longer, in their order. The refused ones precede the held ones.
+    mutating func takeReleased() -> (refused: [RefusedWrite], held: [HeldWrite]) {
+        var refused: [RefusedWrite] = []
+        var held: [HeldWrite] = []
         // A refused write may have been sent to a second owner in the meantime.
         for name in self.released where self.lines[name]?.sentCount == 0 {
-            writes += self.lines.removeValue(forKey: name)?.held ?? []
+            guard let line = self.lines.removeValue(forKey: name) else { continue }
+            for var write in line.refused.sorted(by: { $0.position < $1.position }) {
+                write.isOvertaken = write.position < line.lastAppliedSet && write.operation.isPlainSet
+                refused.append(write)
+            }
+            held += line.held
         }
         self.released = []
-        self.heldCount -= writes.count
-        return writes
+        self.heldCount -= refused.count + held.count
+        return (refused, held)
     }
 
     mutating func noteRead() { self.hedgeCredit = min(self.hedgeCredit + 1, Self.readsPerHedge * Self.savedHedgesMax) }

@@ -32,15 +32,14 @@ extension Node {
             return self.answer(target, .failed(.unavailable(needed: needed, got: 0)))
         }
         let isWrite = if case .get = request { false } else { true }
-        var isOrdered = false
+        var position: UInt64?
         if case .client = target, case .write(let write) = request {
             let isLong = request.valueBytes >= PeerMessage.longBytes
-            let isAdmitted = self.forwarding.admit(write.name, to: owner, isLong: isLong) {
+            position = self.forwarding.admit(write.name, to: owner, isLong: isLong) {
                 guard refuser == nil else { return nil }
                 return .init(request: request, target: target, replicas: replicas, needed: needed, deadline: deadline)
             }
-            guard isAdmitted else { return }
-            isOrdered = true
+            guard position != nil else { return }
         }
         let latest = isWrite ? now.advanced(by: self.options.resendMost) : deadline
         var resendAt = min(self.now.halfWay(to: deadline), latest)
@@ -53,7 +52,7 @@ extension Node {
             ForwardOperation(
                 target: target, request: request, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,
                 resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), hedgeAt: hedgeAt,
-                isOrdered: isOrdered, isWrite: isWrite, needed: needed, generation: self.ringChange.generation))
+                position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation))
         self.traces.keep(tag)
         self.counters.forwards += 1
         if !isWrite { self.forwarding.noteRead() }
@@ -80,15 +79,23 @@ extension Node {
     }
 
     @discardableResult
-    private mutating func endForward(_ index: Int) -> ForwardOperation {
+    private mutating func endForward(_ index: Int, refusal: Failure? = nil) -> ForwardOperation {
         let operation = self.forwards.remove(index)
-        if operation.isOrdered, let name = operation.request.name { self.forwarding.end(name) }
+        self.forwarding.end(operation, refusal: refusal)
         return operation
     }
 
-    /// Forwards the writes that were held behind writes to another coordinator.
+    /// Forwards the writes that have waited for other writes of their key.
     mutating func sendReleasedWrites() {
-        for write in self.forwarding.takeReleased() {
+        let released = self.forwarding.takeReleased()
+        for write in released.refused {
+            if write.isOvertaken || self.now.instant >= write.operation.deadline {
+                self.answer(write.operation.target, .failed(write.failure))
+            } else {
+                self.retryElsewhere(write.operation, after: write.failure)
+            }
+        }
+        for write in released.held {
             guard self.now.instant < write.deadline else {
                 self.counters.unavailable += 1
                 self.answer(write.target, .failed(.unavailable(needed: write.needed, got: 0)))
@@ -120,7 +127,7 @@ extension Node {
         else { return false }
         let isBlocking =
             if case .setQueue = operation.target { !(self.ballots.sets.queues[name]?.waiting.isEmpty ?? true) } else {
-                operation.isOrdered && self.forwarding.holdsWrites(of: name)
+                operation.position != nil && self.forwarding.holdsWrites(of: name)
             }
         return isBlocking && self.hasStoppedWriting(operation.to, for: Self.blockingWriteMax)
     }
@@ -212,42 +219,57 @@ extension Node {
         guard let index = self.forwards.index(of: tag),
             self.forwards[index].to == node || self.forwards[index].hedge == node && isDone
         else { return }
-        let operation = self.endForward(index)
+        let operation = self.forwards[index]
         var response = response
         if case .failed(let failure) = response, operation.wasSentAgain, operation.isWrite {
             // What it does not know, or refuses, may be what it did when it was asked first.
             if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
         }
-        if response == .failed(.notMember), self.waitsForRing(operation, tag) { return }
-        let isElsewhere =
-            response == .failed(.notMember) || response == .failed(.diskFull)
-            || self.mayReadElsewhere(operation, after: response)
-        if isElsewhere, !operation.isSecond, let name = operation.request.name,
-            self.now.instant < operation.deadline
-        {
-            // It no longer owns the key, stops, has a full disk or lacks connections. Nothing was done, so another owner
-            // may be asked once.
-            self.visit(.requestSentElsewhere)
-            if response == .failed(.notMember) { self.tellRing(to: node, wantsRest: true) }
-            return self.forward(
-                operation.request, operation.target,
-                replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: !operation.isWrite),
-                needed: operation.needed, deadline: operation.deadline, besides: node,
-                isRefuserFull: response == .failed(.diskFull))
+        if response == .failed(.notMember), self.waitsForRing(operation, tag) {
+            self.endForward(index)
+            return
         }
+        let refusal = self.retryableRefusal(of: operation, in: response)
+        // During a ring change, a Redis connection keeps its own writes in order, and `notMember` must not fail a write.
+        if let refusal, operation.position != nil, refusal != .notMember || !self.isRingChanging {
+            self.endForward(index, refusal: refusal)
+            return
+        }
+        self.endForward(index)
+        if let refusal { return self.retryElsewhere(operation, after: refusal) }
         self.noteSlow(operation, isDone: isDone)
         if case .stored = response { self.announce(operation.request, operation.target) }
         self.answer(operation.target, response)
     }
 
-    /// Whether an owner has refused a read at once for lack of replicas that this node can reach. An owner that has just
-    /// started does so until it is connected to the other owners.
-    private func mayReadElsewhere(_ operation: ForwardOperation, after response: ClientResponse) -> Bool {
-        guard case .failed(.unavailable) = response, !operation.isWrite, let name = operation.request.name,
-            self.now.instant.since(operation.started) < QuietPeers.patience
-        else { return false }
-        let owners = self.ring.owners(of: self.ring.partition(of: name.token))
-        return owners.contains { $0 != self.me && $0 != operation.to && self.isReachable($0) }
+    /// The failure in `response`, if it had no effect and another owner could succeed. A request is retried only once.
+    private mutating func retryableRefusal(of operation: ForwardOperation, in response: ClientResponse) -> Failure? {
+        guard case .failed(let failure) = response, !operation.isSecond, let name = operation.request.name,
+            self.now.instant < operation.deadline
+        else { return nil }
+        if failure == .notMember || failure == .diskFull { return failure }
+        // An owner that has just started refuses requests at once until it is connected to the other owners.
+        guard case .unavailable = failure, self.now.instant.since(operation.started) < QuietPeers.patience else {
+            return nil
+        }
+        let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: !operation.isWrite)
+        guard let other = self.coordinator(among: replicas, for: operation.target, besides: operation.to) else {
+            return nil
+        }
+        // A silent owner would turn the definite failure of a write into an unknown outcome.
+        return operation.isWrite && self.peers.quiet.contains(other) ? nil : failure
+    }
+
+    /// Sends a refused request to another owner.
+    private mutating func retryElsewhere(_ operation: ForwardOperation, after refusal: Failure) {
+        guard let name = operation.request.name else { preconditionFailure("a retried request has no key") }
+        self.visit(.requestSentElsewhere)
+        if refusal == .notMember { self.tellRing(to: operation.to, wantsRest: true) }
+        self.forward(
+            operation.request, operation.target,
+            replicas: self.replicaSet(of: name.token, isSloppy: false, isRead: !operation.isWrite),
+            needed: operation.needed, deadline: operation.deadline, besides: operation.to,
+            isRefuserFull: refusal == .diskFull)
     }
 
     /// Lets a request begin again with the next tick when it was refused because the ring changes, and no other owner is left to ask. Until

@@ -149,12 +149,15 @@ struct ForwardOperation {
     /// When a read is also sent to a second owner, and that owner.
     var hedgeAt = Instant.distantFuture
     var hedge: NodeID?
-    /// Whether `ForwardingState` keeps later writes of the key behind this one.
-    var isOrdered = false
+    /// The position of a write among the forwarded writes of its key, if `ForwardingState` keeps it in order.
+    var position: UInt64?
     let isWrite: Bool
     let needed: UInt8
     /// The state of the ring by which the owner was chosen.
     let generation: UInt64
+
+    /// Only plain `SET`s are sent by a pipeline before the previous write of their key has ended.
+    var isPlainSet: Bool { if case .write(let write) = self.request { write.isPlainSet } else { false } }
 
     /// What its client is told when no answer will come. A write may have reached the owner.
     var unanswered: Failure {
