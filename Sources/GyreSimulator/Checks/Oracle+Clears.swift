@@ -24,11 +24,15 @@ extension Oracle {
 
     /// A client is told that the bucket is cleared: these writes, acknowledged before it asked for that, are gone for good. `durable` is
     /// what is safe on disks; where one was lost since, it may have taken the end of a write along.
+    ///
+    /// Only the first `count` puts of the key are checked. A client that missed its acknowledgment can send the write again
+    /// during the clear, and a restarted coordinator then applies it as a new write.
     mutating func onCleared(
-        _ writes: [UInt64], of name: ObjectName, durable: [Siblings], hasLostDisk: Bool
+        _ writes: [UInt64], of name: ObjectName, among count: Int, durable: [Siblings], hasLostDisk: Bool
     ) throws(Violation) {
         guard let key = self.index(of: name) else { return }
-        for index in writes.flatMap({ self.keys[key].indices(of: $0) }) where !self.keys[key].entries[index].lost {
+        for index in writes.flatMap({ self.keys[key].indices(of: $0) })
+        where index < count && !self.keys[key].entries[index].lost {
             let dot = self.keys[key].entries[index].dot
             let isGone =
                 self.keys[key].entries[index].isBuried

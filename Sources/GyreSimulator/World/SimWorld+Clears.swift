@@ -6,6 +6,8 @@ import GyreMessages
 struct Clearing {
     /// By key: the writes that must be gone in the end. They were acknowledged before, on so many owners that every read meets them.
     let due: [[UInt64]]
+    /// By key: how many puts had been applied when the clear began.
+    let putsBefore: [Int]
     /// Nil until the moment is known.
     var walk: ClearWalk?
     var moment: Moment?
@@ -21,7 +23,7 @@ extension SimWorld {
         let due = self.workload.names.indices.map { key in
             self.acknowledgedWrites(key).filter { self.meets($0) }.map(\.write)
         }
-        self.clearing = Clearing(due: due)
+        self.clearing = Clearing(due: due, putsBefore: self.oracle.keys.map(\.entries.count))
         self.keysDeleted.formUnion(self.workload.names.indices)
         return self.clear(client, .moment(after: nil))
     }
@@ -47,16 +49,16 @@ extension SimWorld {
         else { return false }
         self.clearing?.walk?.take(page, of: request)
         if self.askNextPage(after: index) { return true }
-        guard let due = self.clearing?.due else { return false }
+        guard let clearing = self.clearing else { return false }
         self.clearing = nil
         self.mark(.clearedWhole)
-        for (key, writes) in due.enumerated() {
+        for (key, writes) in clearing.due.enumerated() {
             let name = self.workload.names[key]
             // What was promised for a disk that was lost since is owed to nobody.
             let acknowledged = Set(self.acknowledgedWrites(key).map(\.write))
             try self.oracle.onCleared(
-                writes.filter(acknowledged.contains), of: name, durable: self.nodes.flatMap { $0.disk.knowledge(name) },
-                hasLostDisk: self.lostCopies(key) > 0)
+                writes.filter(acknowledged.contains), of: name, among: clearing.putsBefore[key],
+                durable: self.nodes.flatMap { $0.disk.knowledge(name) }, hasLostDisk: self.lostCopies(key) > 0)
         }
         return false
     }
