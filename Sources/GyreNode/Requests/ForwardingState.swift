@@ -21,7 +21,7 @@ struct ForwardingState {
         let operation: ForwardOperation
         let position: UInt64
         let failure: Failure
-        /// Whether a later write of the same pipeline may have taken effect. A retry could then overwrite that write.
+        /// Whether a later plain `SET` of the key, from any client, may have taken effect. A retry could overwrite it.
         var isOvertaken = false
     }
 
