@@ -38,6 +38,8 @@ private struct ForwardedKey {
 
     var storedValues: [String] { values(self.key.get(at: self.owners[1])) }
 
+    var isRingChanging: Bool { self.cluster.nodes[self.outsider].node.isRingChanging }
+
     /// Makes an owner refuse writes.
     func begin(_ cause: RefusedForwardTests.Cause, at owner: Int) {
         switch cause {
@@ -59,6 +61,17 @@ private struct ForwardedKey {
     func endRefusals() {
         self.cluster.connect()
         self.cluster.deliver(self.first, .room(DiskRoom(freeBytes: 50 << 30, sizeBytes: 100 << 30)))
+    }
+
+    /// Makes the fifth node leave, and returns as soon as the outsider knows that the ring is changing.
+    func beginRingChange() throws {
+        let leaver = try #require(self.cluster.nodes.indices.last { !self.owners.contains($0) })
+        self.cluster.ask(leaver, .admin(.ring(.leave(self.cluster.ids[leaver], isForced: false))))
+        for _ in 0..<3_000 where !self.isRingChanging {
+            self.cluster.advance(.milliseconds(10))
+        }
+        try #require(self.isRingChanging)
+        self.cluster.sent = []
     }
 
     /// Runs `send`, and returns the messages that it causes without delivering them.
@@ -114,6 +127,37 @@ private struct ForwardedKey {
         test.cluster.disconnect(Array(test.owners.dropFirst()))
         #expect(test.key.put("refused", at: test.outsider) == .failed(.unavailable(needed: 2, got: 1)))
         #expect(test.forwards.count == 1)
+    }
+
+    /// A retry would turn a definite failure into an unknown outcome.
+    @Test func aWriteIsNotRetriedOnASilentOwner() throws {
+        let test = try ForwardedKey()
+        test.begin(.noConnections, at: test.first)
+        test.cluster.silent = Set(test.owners.dropFirst().map { test.cluster.ids[$0] })
+        // Each read is retried on one of the silent owners, so that the outsider notices its silence.
+        for _ in test.cluster.silent {
+            #expect(test.key.get(at: test.outsider) == nil)
+            test.cluster.advance(.milliseconds(300))
+        }
+        test.cluster.sent = []
+        #expect(test.key.put("refused", at: test.outsider) == .failed(.unavailable(needed: 2, got: 1)))
+        #expect(test.forwards.count == 1)
+    }
+
+    /// During a ring change, a pipeline sends one write at a time, so these writes are from different clients.
+    @Test func duringARingChangeARefusedWriteDoesNotWaitForOthers() throws {
+        let test = try ForwardedKey()
+        try test.beginRingChange()
+        let forwards = test.delayForwards {
+            test.key.put("first", at: test.outsider)
+            test.key.put("second", at: test.outsider)
+        }
+        try #require(forwards.count == 2)
+        guard case .forward(let tag, _, _) = forwards[0] else { preconditionFailure("not a forwarded request") }
+        let refusal = PeerMessage.forwarded(tag: tag, .failed(.notMember))
+        test.cluster.deliver(test.outsider, .peer(test.cluster.ids[test.first], refusal))
+        #expect(test.answers.map(\.isStored) == [true])
+        #expect(test.storedValues == ["first"])
     }
 
     @Test(arguments: Cause.allCases, [[0, 1], [1, 0]])
