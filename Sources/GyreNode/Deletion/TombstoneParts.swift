@@ -66,7 +66,7 @@ extension Node {
     private mutating func onTombstonesListed(_ round: UInt64, _ outcome: StorageOutcome) {
         guard let part = self.tombstones.part, part.number == round, case .listed(let page) = outcome else { return }
         let listed = page.entries.compactMap { self.offer($0) }
-        self.tombstones.part?.listed = listed
+        self.tombstones.part?.setListed(listed)
         let marks = listed.map(\.mark)
         let last = page.next.map { Token(rawValue: max(1, $0.token.rawValue) - 1) } ?? Token(rawValue: .max)
         self.sendLingering(among: listed, from: part.from, through: last)
@@ -139,7 +139,7 @@ extension Node {
         }
     }
 
-    private mutating func setPhase(_ phase: TombstonePart.Phase) { self.tombstones.part?.phase = phase }
+    private mutating func setPhase(_ phase: TombstonePart.Phase) { self.tombstones.part?.setPhase(phase) }
 
     /// Sends the marker to everybody once nothing here can be older than the tombstones that are listed.
     private mutating func sendMarkers(_ part: TombstonePart) {

@@ -84,13 +84,20 @@ struct TombstonePart {
     let view: UInt64
     /// Where the lists of the round begin.
     let from: Token
-    var phase = Phase.listing
+    private(set) var phase = Phase.listing
     /// The own tombstones of the round, in storage order.
-    var listed: [RoundEntry] = []
+    private(set) var listed: [RoundEntry] = []
     /// Whose markers are here.
     var markers: [NodeID] = []
     /// `TombstoneState.hintsMet` when the own marker was sent.
     var hintsMet: UInt64 = 0
+
+    // Swift 6.3.1 leaks the previous value if a noncopyable type such as `Node` assigns a property through an optional,
+    // as in `self.part?.phase = phase`. Calling a method avoids that.
+
+    mutating func setPhase(_ phase: Phase) { self.phase = phase }
+
+    mutating func setListed(_ listed: [RoundEntry]) { self.listed = listed }
 }
 
 /// What a node knows of the collection of tombstones. A value inside the node.
