@@ -42,6 +42,8 @@ class Upgrade:
         self.old_has_collections = old_format >= REGIONS_FORMAT
         self.cluster_id = None
         self.restarting = None
+        self.no_kill_in_progress = threading.Event()
+        self.no_kill_in_progress.set()
         self.completed = threading.Event()
         self.stopping = threading.Event()
 
@@ -73,6 +75,10 @@ class Upgrade:
         (node,) = (node for node in self.nodes if node.name == name)
         print(f"{time.strftime('%H:%M:%S')} restarting {name} with {binary} after {how.name}")
         self.restarting = node
+        if how == signal.SIGKILL:
+            self.no_kill_in_progress.clear()
+            node.kill()
+            self.no_kill_in_progress.set()
         node.restart(how, binary=binary)
         self.wait_until_healthy()
         old_nodes = self.old_nodes

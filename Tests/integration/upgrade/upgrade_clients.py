@@ -51,6 +51,8 @@ class Client:
             except (Failed, OSError, http.client.HTTPException) as error:
                 self.figures["tried again"] += first is None
                 first = f"{first or ''} {node.name}: {error!r}"
+                # The kernel closes the sockets of a killed node one by one. Until it is done, peers can forward the retry to that node.
+                assert self.upgrade.no_kill_in_progress.wait(REQUEST_SECONDS_MAX), "the killed node has not exited"
         raise Wrong(f"failed twice:{first}")
 
     def run(self):
