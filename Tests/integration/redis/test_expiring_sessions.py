@@ -15,8 +15,9 @@ SESSIONS_PER_SECOND = 2_000
 TTL_SECONDS = 10
 SECONDS = int(os.environ.get("GYRE_SESSIONS_SECONDS", "900"))
 SAMPLES = 60
-# The allowed growth between the two halves of the last third of the run. Compactions cause similar swings in both halves.
-GROWTH = 1.15
+# The allowed growth from the second sixth of the run to the last sixth. A figure that is proportional to the number of sessions
+# written grows by a factor of 3.7. Disk use and listing times can rise by half for several minutes while the machine is slow.
+GROWTH = {"disk": 2, "memory": 1.15, "DBSIZE": 2, "SCAN": 2}
 
 
 def set_sessions(client, first, count, life):
@@ -63,13 +64,12 @@ def test_expiring_sessions_use_bounded_resources(cluster):
             print(f"{elapsed:7.0f} {answer:>6}", *(f"{figure:10.1f}" for figure in samples[-1]), flush=True)
         time.sleep(0.01)
     assert sent >= 0.95 * SESSIONS_PER_SECOND * SECONDS, f"only {sent / SECONDS:.0f} sessions a second could be set"
-    last = samples[len(samples) * 2 // 3 :]
-    half = len(last) // 2
+    sixth = len(samples) // 6
     growing = []
-    for place, name in enumerate(("disk", "memory", "DBSIZE", "SCAN")):
-        before = statistics.median(sample[place] for sample in last[:half])
-        after = statistics.median(sample[place] for sample in last[half:])
+    for place, (name, growth) in enumerate(GROWTH.items()):
+        before = statistics.median(sample[place] for sample in samples[sixth : 2 * sixth])
+        after = statistics.median(sample[place] for sample in samples[-sixth:])
         print(f"{name}: {before:.1f}, then {after:.1f}")
-        if after > before * GROWTH + 1:
+        if after > before * growth + 1:
             growing.append(name)
     assert not growing
