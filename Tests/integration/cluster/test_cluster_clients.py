@@ -4,6 +4,7 @@ import contextlib
 import importlib
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import pytest
@@ -59,15 +60,32 @@ def valkey_glide(node, **options):
     return contextlib.closing(glide.GlideClusterClient.create(configuration))
 
 
-def glide_scan(client, after_first_page=lambda: None, match=None):
-    cursor = import_glide().ClusterScanCursor()
+def glide_scan(client, match=None, cursor=None):
+    cursor = cursor or import_glide().ClusterScanCursor()
     found = []
     while not cursor.is_finished():
         cursor, keys = client.scan(cursor, match=match, count=50)
-        if keys and not found:
-            after_first_page()
         found += [key.decode() for key in keys]
     return sorted(found)
+
+
+def glide_scan_across_crash(client, crash):
+    """Calls `crash` after the first page of a scan, and returns the distinct keys of the whole scan.
+
+    valkey-glide raises ConnectionError if it requests the second page before it has noticed that the connection is closed, as it
+    does with Valkey. Only that request may fail, and the scan must then continue with the same cursor.
+    """
+    glide = import_glide()
+    cursor = glide.ClusterScanCursor()
+    found = []
+    while not found and not cursor.is_finished():
+        cursor, found = client.scan(cursor, count=50)
+    assert 0 < len(found) < len(KEYS)
+    crash()
+    with contextlib.suppress(glide.ConnectionError):
+        cursor, keys = client.scan(cursor, count=50)
+        found += keys
+    return sorted({key.decode() for key in found} | set(glide_scan(client, cursor=cursor)))
 
 
 def assert_each_key_once(python):
@@ -121,7 +139,7 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
         assert glide_scan(valkey) == KEYS
         assert survivor.client()("EVAL", "return redis.call('DBSIZE')", 0) == len(KEYS)
 
-        assert sorted(set(glide_scan(valkey, after_first_page=victim.kill))) == KEYS
+        assert glide_scan_across_crash(valkey, victim.kill) == KEYS
         agreed_map(nodes)
         assert [python.incr(key) for key in KEYS] == [2] * len(KEYS)
         assert valkey.mget(KEYS) == [b"2"] * len(KEYS)
@@ -149,6 +167,30 @@ def test_cluster_clients_count_each_key_once_and_survive_a_killed_node(cluster):
     assert f"{len(KEYS)} keys in 5 " in report
     assert "All nodes agree about slots configuration" in report
     assert "All 16384 slots covered" in report
+
+
+@pytest.mark.long
+def test_valkey_glide_continues_a_scan_whose_node_is_killed_before_it_replies(cluster):
+    nodes = cluster(5, partitions=16, resp_cluster="on")
+    victim = listing_node(nodes)
+    peers = [node for node in nodes if node is not victim]
+
+    def kill_and_resume_peers():
+        victim.kill()
+        for peer in peers:
+            peer.resume()
+
+    def crash_during_next_request():
+        # The node reads the request, but cannot reply without its peers.
+        for peer in peers:
+            peer.pause()
+        timer.start()
+
+    timer = threading.Timer(0.2, kill_and_resume_peers)
+    with valkey_glide(victim) as valkey:
+        assert valkey.mset(dict.fromkeys(KEYS, "1")) == "OK"
+        assert glide_scan_across_crash(valkey, crash_during_next_request) == KEYS
+    timer.join()
 
 
 @pytest.mark.long
