@@ -10,6 +10,10 @@ int mallctl(const char *name, void *old, size_t *old_size, void *new, size_t new
 // event loop from other clients for milliseconds.
 const char *malloc_conf = "oversize_threshold:0";
 
+bool gyre_has_jemalloc(void) {
+    return mallctl != NULL;
+}
+
 bool gyre_return_unused_memory(void) {
     if (!mallctl) return false;
     // jemalloc 5.3 makes its first arena before it goes by that option. Where the name is unknown, only time is lost.

@@ -255,6 +255,13 @@ struct ServeCommand: AsyncParsableCommand {
             server = try await GyreServer.start(options, tracer: tracer, log: log)
             hosts.noteDirectory()
         } catch { throw Self.failure(error) }
+        if !Allocator.isJemalloc {
+            log.warning(
+                """
+                this binary was built without jemalloc, so the node is slower and may not release unused memory; \
+                for production, build it with cluster/build
+                """)
+        }
         var http: HTTPListener?
         if let address = listeners.http {
             do throws(ServerError) {
