@@ -15,6 +15,9 @@ let settings: [SwiftSetting] =
         .treatAllWarnings(as: .error),
     ] + (isFuzzing ? [.unsafeFlags(["-sanitize=fuzzer"])] : [])
 
+/// Shortens the edit loop. Every program that contains the storage engine inherits this setting, including the tests.
+let fastLinker = LinkerSetting.unsafeFlags(["-use-ld=lld"], .when(configuration: .debug))
+
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
@@ -60,7 +63,7 @@ func support(_ name: String, _ needs: [Target.Dependency]) -> Target {
 
 /// The tests of one module.
 func tests(_ name: String, _ needs: [Target.Dependency], data: [String] = []) -> Target {
-    .testTarget(name: name, dependencies: needs, exclude: data, swiftSettings: settings)
+    .testTarget(name: name, dependencies: needs + ["SerialTests"], exclude: data, swiftSettings: settings)
 }
 
 let package = Package(
@@ -116,7 +119,7 @@ let package = Package(
         .target(
             name: "CLevelLog", publicHeadersPath: "include",
             linkerSettings: [":libleveldb.a", ":libsnappy.a", "stdc++"].map { .linkedLibrary($0) }
-                + [.unsafeFlags(["-Xlinker", "--wrap=_ZN7leveldb7Version11UpdateStatsERKNS0_8GetStatsE"])]),
+                + [.unsafeFlags(["-Xlinker", "--wrap=_ZN7leveldb7Version11UpdateStatsERKNS0_8GetStatsE"]), fastLinker]),
 
         module("GyreBase", ["CXXHash", nioCore]),
         module("GyreCausality", ["GyreBase", nioCore]),
@@ -291,6 +294,8 @@ let package = Package(
             path: "Tests/Tools/StorageTorture",
             swiftSettings: settings
         ),
+        // Makes `swift test` run one test at a time.
+        .target(name: "SerialTests", path: "Tests/Support/SerialTests", publicHeadersPath: "."),
         // A plain socket for the tests of the listeners. Never installed.
         support("TestSocket", []),
         // The Redis client of all Swift tests.
