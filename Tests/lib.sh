@@ -17,6 +17,7 @@ export GYRE_CLIENT_CONFIG=/dev/null GYRE_CONFIG=/dev/null
 source cluster/lib.sh
 
 started=() node_logs=() node_wrapper=() passed=0 failed=0
+failed_claims=()
 
 # Prints the end of the log of each node that the step has started.
 print_node_logs() {
@@ -30,6 +31,8 @@ clean_up() {
     local code=$?
     trap '' INT TERM
     if ((failed > 0 || (code != 0 && code != 77))); then print_node_logs; fi
+    # The summary of Tests/run shows only the end of the output.
+    if ((${#failed_claims[@]})); then printf 'failed check: %s\n' "${failed_claims[@]}"; fi
     if ((${#started[@]})); then
         kill "${started[@]}" 2>/dev/null || true
         wait "${started[@]}" 2>/dev/null || true
@@ -41,9 +44,15 @@ clean_up() {
 }
 trap clean_up EXIT
 
+# Installs the packages in the header of the file $1.
+install_packages_of() {
+    local packages
+    mapfile -t packages < <(sed -n 's/^# packages: //p' "$1" | tr ' ' '\n')
+    install_servers "${packages[@]}"
+}
+
 # Tests/run has installed them with those of the other steps; a step that is started by hand does it here.
-mapfile -t packages < <(sed -n 's/^# packages: //p' "$step" | tr ' ' '\n')
-install_servers "${packages[@]}"
+install_packages_of "$step"
 
 # Ends a step that this machine cannot try, for the reason $1.
 skip() {
@@ -58,6 +67,7 @@ count() {
     else
         failed=$((failed + 1))
         say "FAILED: $1 (exit code $2)"
+        failed_claims+=("$1")
         tail --lines=40 "$3"
     fi
 }
@@ -67,6 +77,23 @@ check() {
     local code=0
     "${@:2}" >"$home/out.txt" 2>&1 || code=$?
     count "$1" "$code" "$home/out.txt"
+}
+
+# Runs a command and prints its output, which is also saved in `$home/out.txt`. If the command fails, the step continues and fails at its end.
+attempt() {
+    local code=0
+    "$@" 2>&1 | tee "$home/out.txt" || code=$?
+    count "${*:1:20}" "$code" /dev/null
+}
+
+# Checks that the simulator's JSON output in the file $1 has each of the other arguments. A case that no run reached has not been tested.
+expect_cases() {
+    local name code
+    for name in "${@:2}"; do
+        code=0
+        grep --quiet "\"$name\"" "$1" || code=$?
+        count "a run reaches the case $name" "$code" /dev/null
+    done
 }
 
 # Counts the claim that a line of `$home/seen.txt` matches $1.
@@ -158,7 +185,7 @@ use_python() {
         say "installing Tests/requirements.txt in $place"
         python3 -m venv --clear "$place"
         "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --requirement Tests/requirements.txt
-        # The clients of step 70 are tried with the major version before, too.
+        # The previous major version of redis-py is tested too.
         "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --no-deps --target "$place/redis-7" redis==7.4.1
         # The protobuf package that valkey-glide needs would overwrite the one of Riak's client.
         "$place/bin/pip" install --quiet --no-compile --disable-pip-version-check --target "$place/glide" valkey-glide-sync==2.6.0
@@ -167,27 +194,24 @@ use_python() {
     export PATH=$place/bin:$PATH
     # Without cached bytecode, every test process compiles pytest and the client libraries again.
     export PYTHONPYCACHEPREFIX=$project_root/.build/pycache
-    unset PYTHONDONTWRITEBYTECODE
+    # A step that has become root must not leave its files in another user's directory.
+    if [[ -O $place ]]; then unset PYTHONDONTWRITEBYTECODE; fi
 }
 
 # Runs the integration tests that the arguments choose. Tests marked `long` are left out, unless the arguments have their own `-m`.
 run_pytest() {
     use_python
-    pytest --config-file Tests/pytest.ini --quiet --durations=10 -m 'not long' "$@"
+    pytest --config-file Tests/pytest.ini --quiet --color=no --continue-on-collection-errors --durations=10 -m 'not long' "$@"
 }
 
-# Runs each of the given files in a pytest process of its own, all at the same time. This is for tests that mostly wait.
-run_pytest_concurrently() {
-    local file pids=() pid code=0
-    use_python
-    for file; do
-        run_pytest "$file" >"$home/${file##*/}.txt" 2>&1 &
-        pids+=($!)
-    done
-    for pid in "${pids[@]}"; do wait "$pid" || code=$?; done
-    for file; do say "$file" && cat "$home/${file##*/}.txt"; done
-    return "$code"
+# Ends the step as skipped if the output of pytest in the file $1 lists a skipped test.
+skip_if_pytest_skipped() {
+    local reasons
+    if reasons=$(grep '^SKIPPED ' "$1"); then skip "some tests could not run:"$'\n'"$reasons"; fi
 }
+
+# The directory with the Swift tests and the Swift programs that integration tests run.
+export DEBUG_PRODUCTS=.build/debug
 
 # `swift build` through Tests/Tools/compilers, which take from the release build what need not be compiled again.
 debug_build() {
@@ -205,12 +229,23 @@ debug_build() {
 # The programs of step `build`.
 torture() { .build/debug/gyre-torture "$@"; }
 
+# The name of a Swift test that bounds a latency begins with `timed`, because Swift Testing cannot select tests by tag.
+# shellcheck disable=SC2034 # The steps read it.
+timed_tests='[./]timed[A-Z]'
+
 # Runs the Swift tests that these options choose. Not through `swift test`, which lets only one run at a time.
 swift_tests() {
-    NO_COLOR=1 .build/debug/gyrePackageTests.xctest --testing-library swift-testing "$@" 2>&1 | tee "$home/tests.txt" || {
+    # This lifts the limit of Tests/Support/SerialTests. Tests with sockets need --no-parallel instead.
+    SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=100000 \
+        run_swift_testing "$DEBUG_PRODUCTS/gyrePackageTests.xctest" --testing-library swift-testing "$@"
+}
+
+# Runs a program that uses Swift Testing, and fails unless it has run at least one test.
+run_swift_testing() {
+    NO_COLOR=1 "$@" 2>&1 | tee "$home/tests.txt" || {
         # Again at the end, which is all that the summary of Tests/run shows.
         grep --after-context=2 '^✘.* recorded an issue' "$home/tests.txt" | tail --lines=45
         return 1
     }
-    grep --extended-regexp --quiet 'Test run with [1-9][0-9]* tests?.* passed' "$home/tests.txt" || fail "no test was reported as passed"
+    grep --extended-regexp --quiet 'Test run with [1-9][0-9]* tests?.* passed' "$home/tests.txt" || fail "no test ran; a filter must match the name of a module, suite or function in the source"
 }

@@ -75,9 +75,12 @@ apt_install() {
 
 # Runs `swift` without the variables that differ from call to call. It compiles all manifests anew for each environment.
 swift_plainly() (
-    unset "${!GYRE_@}" SWIFT_BACKTRACE
+    unset "${!GYRE_@}" SWIFT_BACKTRACE DEBUG_PRODUCTS
     exec env --unset=_ --unset=OLDPWD --unset=SHLVL swift "$@"
 )
+
+# The compilers are an eighth faster with jemalloc on huge pages.
+swift_with_jemalloc() { LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,metadata_thp:always swift_plainly "$@"; }
 
 # `swift build` without what only editors and debuggers use. Backtraces and profiles keep files and lines, and Swift finds tests by
 # what is left of the index.
@@ -87,9 +90,7 @@ swift_build() {
         "-fmodule-map-file=$cxx/common.modulemap" "--include=$cxx/common.h"; do
         flags+=(-Xcxx "$flag")
     done
-    # The compilers are an eighth faster with jemalloc on huge pages.
-    LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,metadata_thp:always \
-        swift_plainly build -debug-info-format none -Xswiftc -gline-tables-only \
+    swift_with_jemalloc build -debug-info-format none -Xswiftc -gline-tables-only \
         -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modules "${flags[@]}" "$@"
 }
 

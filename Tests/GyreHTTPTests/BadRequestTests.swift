@@ -87,7 +87,7 @@ struct BadRequestTests {
     }
 
     @Test("or ends a connection whose request never arrives in full, and one that is silent")
-    func slow() async throws {
+    func timedSlow() async throws {
         var limits = HTTPLimits()
         limits.receiveTimeout = .milliseconds(300)
         limits.idleTimeout = .milliseconds(300)

@@ -24,7 +24,7 @@ struct HostileDocumentTests {
     ]
 
     @Test("are refused at once when they are deep or wide, and others are answered meanwhile")
-    func hostileDocuments() async throws {
+    func timedHostileDocuments() async throws {
         try await ListenerFixture.with { listener in
             for (name, text) in Self.hostile {
                 let began = ContinuousClock.now

@@ -30,7 +30,7 @@ struct ListenerStopTests {
     }
 
     @Test("waits no longer than its limit for a request that does not arrive")
-    func halfRequest() async throws {
+    func timedHalfRequest() async throws {
         let took = try await self.stop { socket in
             try socket.send("PUT /buckets/b/keys/k HTTP/1.1\r\nHost: t\r\nContent-Length: 100\r\n\r\nabc".utf8)
         }
@@ -39,7 +39,7 @@ struct ListenerStopTests {
     }
 
     @Test("waits no longer than its limit for answers that nobody takes")
-    func unreadAnswers() async throws {
+    func timedUnreadAnswers() async throws {
         let took = try await self.stop { socket in
             for _ in 0..<10 { try socket.send("GET /buckets/b/keys/big HTTP/1.1\r\nHost: t\r\n\r\n".utf8) }
         }
@@ -48,7 +48,7 @@ struct ListenerStopTests {
     }
 
     @Test("waits for nobody who only keeps a connection")
-    func idle() async throws {
+    func timedIdle() async throws {
         let took = try await self.stop(drainTimeout: .seconds(60)) { socket in
             try socket.send("GET /ping HTTP/1.1\r\nHost: t\r\n\r\n".utf8)
         }

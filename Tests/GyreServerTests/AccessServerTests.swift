@@ -122,7 +122,7 @@ import Testing
         }
     }
 
-    @Test func theConnectionsOfADisabledUserEndWithinASecond() async throws {
+    @Test func timedConnectionsOfADisabledUserEndWithinASecond() async throws {
         try await self.withUsers { test, owner, secret in
             let socket = try RedisSocket(port: try #require(test.server.resp).port)
             #expect(try self.ask(socket, "AUTH", "shop", secret) == "OK")

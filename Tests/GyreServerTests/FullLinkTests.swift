@@ -9,7 +9,7 @@ import Testing
 @Suite("A link to a peer that long values have filled", .timeLimit(.minutes(2)))
 struct FullLinkTests {
     /// What is dropped is sent again after five seconds.
-    @Test func stillTakesShortMessages() async throws {
+    @Test func timedStillTakesShortMessages() async throws {
         var limits = ShellLimits()
         limits.peerOutputBytesMax = 1 << 20
         try await TestServer.withSilentReplica(limits: limits) { first, silence in

@@ -56,7 +56,7 @@ struct RedisWaitTests {
     }
 
     @Test("hear of it from whatever node it comes")
-    func otherNodes() async throws {
+    func timedOtherNodes() async throws {
         try await TestServer.withTwoNodes { first, second in
             let giver = try RedisSocket(port: first.resp)
             let waiting = try RedisSocket(port: second.resp)

@@ -3,8 +3,10 @@
 The compiler options are taken from the release build, which must be up to date.
 """
 
+import argparse
 import json
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +15,8 @@ from pathlib import Path
 REMOVED_FLAGS = {"-c", "-O", "-emit-dependencies", "-emit-module", "-emit-objc-header", "-parseable-output", "-serialize-diagnostics"}
 REMOVED_OPTIONS = {"-emit-module-path", "-emit-objc-header-path", "-num-threads", "-output-file-map"}
 VERIFY = ["-Onone", "-emit-sil", "-o", "/dev/null", "-Xfrontend", "-sil-verify-all"]
+# Matches `a?.b = c`, `a[b]!.c += d` and `a? = b`, but not the declaration `var a: B? = c`.
+OPTIONAL_ASSIGNMENT = re.compile(r"[\w\])][?!]\s*[.\[].*\s[-+*/%&|^]*=\s|(?:\b[a-z]\w*|[\])])[?!] [-+*/%&|^]*=\s")
 
 
 def verifier_command(module: str, manifest: str) -> list[str]:
@@ -29,17 +33,35 @@ def verifier_command(module: str, manifest: str) -> list[str]:
     return command + VERIFY
 
 
-def main(modules: list[str]) -> None:
+def narrow_to_optional_assignments(command: list[str]) -> list[str]:
+    """Returns a frontend command that reads the whole module, but generates code only for the files that assign through an optional."""
+    (job,) = subprocess.check_output([*command, "-driver-print-jobs", "-driver-filelist-threshold=100000"], text=True).splitlines()
+    narrowed = []
+    words = iter(shlex.split(job))
+    for word in words:
+        if word == "-o":
+            next(words)
+        elif word.endswith(".swift") and OPTIONAL_ASSIGNMENT.search(Path(word).read_text()):
+            narrowed += ["-primary-file", word, "-o", "/dev/null"]
+        else:
+            narrowed.append(word)
+    count = narrowed.count("-primary-file")
+    print(f"{count} files assign through an optional", flush=True)
+    return narrowed if count else command
+
+
+def main(modules: list[str], all_files: bool) -> None:
     manifest_path = Path(".build/release.yaml")
-    if not modules:
-        sys.exit("usage: verify_lifetimes.py MODULE...")
     if not manifest_path.exists():
         sys.exit("there is no release build; run `Tests/run release` first")
     manifest = manifest_path.read_text()
     failed = []
     for module in modules:
         print(f"verifying {module}", flush=True)
-        result = subprocess.run(verifier_command(module, manifest), capture_output=True, text=True, errors="replace", check=False)
+        command = verifier_command(module, manifest)
+        if not all_files:
+            command = narrow_to_optional_assignments(command)
+        result = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
         if result.returncode != 0:
             failed.append(module)
             # The first lines name the function. A listing of its code follows.
@@ -50,4 +72,8 @@ def main(modules: list[str]) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--all-files", action="store_true", help="also verify the files that do not assign through an optional")
+    parser.add_argument("modules", nargs="+", metavar="MODULE")
+    arguments = parser.parse_args()
+    main(arguments.modules, arguments.all_files)

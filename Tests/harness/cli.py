@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
+# The directory with the Swift programs that tests run. `Tests/run quick` sets the variable.
+DEBUG_PRODUCTS = ROOT / os.environ.get("DEBUG_PRODUCTS", ".build/debug")
 
 
 def default_binary() -> str:

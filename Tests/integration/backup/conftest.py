@@ -7,7 +7,7 @@ from garage import Garage, garage_binary
 @pytest.fixture(scope="module")
 def garage(tmp_path_factory):
     if not garage_binary():
-        pytest.skip("Garage is not installed; `Tests/run s3-backup` installs it")
+        pytest.skip("Garage is not installed; `Tests/run pytest-backup` installs it")
     with Garage(tmp_path_factory.mktemp("garage")) as server:
         yield server
 

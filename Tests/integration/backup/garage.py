@@ -28,7 +28,7 @@ REGION = "garage"
 
 
 def garage_binary() -> str | None:
-    """The program in GARAGE_SERVER, in PATH, or where Tests/steps/91-s3-backup installs it."""
+    """The program in GARAGE_SERVER, in PATH, or where setup.sh installs it."""
     return os.environ.get("GARAGE_SERVER") or shutil.which("garage") or shutil.which("garage", path=ROOT / ".build/garage/bin")
 
 
@@ -41,7 +41,7 @@ class Garage(Process):
         directory.mkdir(parents=True, exist_ok=True)
         super().__init__("garage", directory / "garage.log")
         binary = garage_binary()
-        assert binary, "Garage is not installed; run `Tests/run s3-backup` or set GARAGE_SERVER"
+        assert binary, "Garage is not installed; run `Tests/run pytest-backup` or set GARAGE_SERVER"
         self._binary = binary
         self._ports = Ports()
         self.port = self._ports.take()

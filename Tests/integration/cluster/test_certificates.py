@@ -5,6 +5,7 @@ import http.client
 import signal
 import ssl
 
+import pytest
 from audit_log import audit_records
 from harness import gyre, until
 
@@ -45,6 +46,7 @@ def secure_cluster(cluster, count):
     return nodes
 
 
+@pytest.mark.timed
 def test_dropping_a_ca_closes_the_connections_that_it_certified(cluster):
     node, _ = secure_cluster(cluster, 2)
 
@@ -68,6 +70,7 @@ def test_dropping_a_ca_closes_the_connections_that_it_certified(cluster):
     assert len(ended) >= 3 and any("peer" in line for line in ended), ended
 
 
+@pytest.mark.timed
 def test_the_certificate_of_a_removed_node_is_not_a_login(cluster):
     node, second = secure_cluster(cluster, 2)
     before = CertificateLogin(node, "n2")

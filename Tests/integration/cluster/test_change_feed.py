@@ -162,6 +162,7 @@ def test_watch_keeps_few_large_values(cluster):
     assert peak < 192 << 20
 
 
+@pytest.mark.timed
 def test_readers_of_a_large_value_do_not_delay_the_liveness_probe(cluster):
     (node,) = cluster(1)
     value = 'x"é\n' * 1_500_000

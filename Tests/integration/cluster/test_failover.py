@@ -130,6 +130,7 @@ def sentinel_master(nodes, user=None):
     return until(agreed, "all nodes name the same master")
 
 
+@pytest.mark.timed
 def test_clients_survive_a_killed_node_and_a_rolling_restart(cluster, nodes):
     ports = [node.ports["resp"] for node in nodes]
     master = sentinel_master(nodes)
@@ -158,6 +159,7 @@ def test_clients_survive_a_killed_node_and_a_rolling_restart(cluster, nodes):
     assert nodes[0].client(tls=None).pipeline([["SET", "k", 1], ["WAIT", 2, 0], ["WAITAOF", 1, 1, 0]]) == ["OK", 1, [1, 1]]
 
 
+@pytest.mark.timed
 def test_clients_with_tls_and_users_survive_a_killed_node(cluster, nodes):
     ports = [node.ports["resp"] for node in nodes]
     nodes[0].add_user("shop", "read,write:redis")

@@ -127,21 +127,25 @@ def test_a_message_published_right_after_subscribing_arrives(nodes, subscription
             assert sorted(int(subscriber.reply()[-1]) for _ in publishers) == list(range(NODE_COUNT))
 
 
+@pytest.mark.timed
 def test_blocked_clients_are_served_in_order(nodes):
     check_served_in_order(block_in_line(nodes[::-1] + nodes[:3], "jobs"), "jobs", nodes)
 
 
+@pytest.mark.timed
 def test_one_push_of_several_elements_serves_all_blocked_clients(nodes):
     line = [block(node, "BRPOP", "batch", 0) for node in nodes]
     assert nodes[0].client()("LPUSH", "batch", *range(NODE_COUNT)) == NODE_COUNT
     assert sorted(int(receive(client, "an element of the batch")[1]) for client in line) == list(range(NODE_COUNT))
 
 
+@pytest.mark.timed
 def test_an_entry_wakes_the_readers_on_all_nodes(nodes):
     for number, node in enumerate(nodes[:3]):
         check_readers_are_woken(block_readers(nodes, "events", f"{number}-1"), "events", f"{number + 1}-1", node)
 
 
+@pytest.mark.timed
 def test_blocked_clients_are_woken_after_an_owner_is_killed_and_after_it_returns(nodes):
     victim = first_owner(nodes, "orders")
     stream, later_queue = itertools.islice((key for key in map("key{}".format, range(1000)) if first_owner(nodes, key) is victim), 2)
@@ -164,6 +168,7 @@ def test_blocked_clients_are_woken_after_an_owner_is_killed_and_after_it_returns
     assert receive(subscriber, "the message from the restarted node") == ["message", "news", "back"]
 
 
+@pytest.mark.timed
 def test_sentinels_name_another_node_while_one_is_paused(nodes):
     sentinels = {node: node.client() for node in nodes}
 

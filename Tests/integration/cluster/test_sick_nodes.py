@@ -77,6 +77,7 @@ def wait_until_status_names(observer, sick, cause, fault_began):
 
 
 @pytest.mark.parametrize(("fault", "strict"), CASES)
+@pytest.mark.timed
 def test_a_sick_node_is_avoided_and_reported_and_recovers(cluster, faults, fault, strict):
     nodes = cluster(5, partitions=64, strict_redis=strict, env=faults.env)
     *healthy, sick = nodes

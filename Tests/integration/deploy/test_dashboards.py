@@ -25,7 +25,7 @@ ALERT_TESTS = Path(__file__).with_name("alerts-test.yaml")
 def tools():
     """The directory with prometheus and promtool."""
     directory = ROOT / ".build/prometheus/usr/bin"
-    assert (directory / "promtool").exists(), "Prometheus is missing; run Tests/steps/74-dashboards once to download it"
+    assert (directory / "promtool").exists(), "Prometheus is missing; run `Tests/run pytest-deploy` once to download it"
     return directory
 
 

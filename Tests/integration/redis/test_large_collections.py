@@ -111,6 +111,7 @@ def test_http_and_cli_read_and_change_large_collections(nodes, both):
     assert "record (set)" in gyre(nodes, "explain", "--bucket", "redis", "s").stdout
 
 
+@pytest.mark.timed
 def test_push_from_the_cli_wakes_a_blocked_client(nodes):
     with nodes[2].client() as waiting:
         waiting.send([["BLPOP", "by-gyre", 0]])

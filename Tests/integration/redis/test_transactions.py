@@ -27,7 +27,7 @@ def test_exec_is_isolated_from_concurrent_writes(nodes):
         repeating([(node, lambda client: int(client("INCR", "hits"))) for node in nodes]) as hits,
         repeating([(node, collect) for node in nodes]) as collected,
     ):
-        time.sleep(1)
+        until(lambda: len(hits) >= 300 and len(collected) >= 100, "enough increments and transactions have overlapped")
     client = nodes[0].client()
     found = total([*collected, client("GET", "hits")])
     assert found == len(hits), f"{found} of {len(hits)} increments were collected"
@@ -44,7 +44,7 @@ def test_no_reader_sees_half_of_a_script(nodes):
         repeating([(node, lambda client: int(client("EVAL", MOVE, 2, "a", "b"))) for node in nodes]) as moves,
         repeating([(node, reader) for node in nodes for reader in readers]) as reads,
     ):
-        time.sleep(1.5)
+        until(lambda: len(moves) >= 100 and len(reads) >= 300, "enough scripts and reads have overlapped")
     halves = [way for way, values in reads if total(values)]
     assert not halves, f"another sum in {tally(halves)} of {tally([way for way, _ in reads])}"
     assert nodes[0].client()("MGET", "a", "b") == [str(-7 * len(moves)), str(7 * len(moves))]

@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 import pytest
-from harness.cli import ROOT
+from harness.cli import DEBUG_PRODUCTS, ROOT
 
 PAGE = (ROOT / "docs/using/siblings.md").read_text()
 
@@ -19,7 +19,7 @@ def command(language, node):
     if language == "swift":
         # The build compiles this copy, so that CI does not need a second package.
         assert block("swift") == (ROOT / "Tests/Tools/Cart/main.swift").read_text()
-        return [ROOT / ".build/debug/cart", node.address]
+        return [DEBUG_PRODUCTS / "cart", node.address]
     if language == "python":
         assert "port=7402" in block("python")
         return [sys.executable, "-c", block("python").replace("port=7402", f"port={node.ports['resp']}")]

@@ -8,7 +8,7 @@ import subprocess
 import time
 
 import pytest
-from harness.cli import ROOT
+from harness.cli import DEBUG_PRODUCTS
 from harness.regions import Network
 from harness.wait import served, until
 
@@ -46,7 +46,7 @@ def test_no_acknowledged_update_is_lost(cluster, count):
         writers = {}
         for bucket in BUCKETS:
             for number in range(WRITERS):
-                words = [ROOT / ".build/debug/update-load", bucket, f"w{number}", *[node.address for node in nodes]]
+                words = [DEBUG_PRODUCTS / "update-load", bucket, f"w{number}", *[node.address for node in nodes]]
                 writer = stack.enter_context(subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
                 stack.callback(writer.kill)
                 writers[writer] = bucket
@@ -82,7 +82,7 @@ def test_linked_regions_need_siblings_or_a_home(cluster):
     eu, _ = Network(cluster).linked_regions(1, replicas=1)
 
     def update(bucket):
-        words = [ROOT / ".build/debug/update-load", bucket, "w", eu[0].address]
+        words = [DEBUG_PRODUCTS / "update-load", bucket, "w", eu[0].address]
         return subprocess.run(words, input="\n", check=True, stdout=subprocess.PIPE, text=True, timeout=120).stdout
 
     assert update("siblings") == "ok w-0\n"

@@ -2,6 +2,7 @@
 
 import itertools
 
+import pytest
 from pages import TOO_WIDE, assert_no_errors, click, requested, resize, screenshot, shows, wait_for
 
 VERDICT = "document.getElementById('verdict').textContent"
@@ -41,6 +42,7 @@ def assert_time_axis(page, chart):
     assert len(times) >= 3 and steps == {30} and ages[-1] < 45, (chart, times)
 
 
+@pytest.mark.timed
 def test_overview_shows_the_cluster_and_its_failures(cluster, page):
     nodes = cluster(3)
     node = nodes[0]

@@ -1,0 +1,2 @@
+# shellcheck shell=bash
+# packages: redis-server redis-tools
