@@ -1,3 +1,5 @@
+// CoreFoundation also declares `timespec`. A whole-module build finds that declaration first, through the other files.
+import CoreFoundation
 import Glibc
 
 enum ThreadClock {
