@@ -243,9 +243,12 @@ swift_tests() {
 # Runs a program that uses Swift Testing, and fails unless it has run at least one test.
 run_swift_testing() {
     NO_COLOR=1 "$@" 2>&1 | tee "$home/tests.txt" || {
+        if grep --quiet 'Test run with 0 tests' "$home/tests.txt"; then
+            fail "no test ran; a filter must match the name of a module, suite or function in the source"
+        fi
         # Again at the end, which is all that the summary of Tests/run shows.
         grep --after-context=2 '^✘.* recorded an issue' "$home/tests.txt" | tail --lines=45
         return 1
     }
-    grep --extended-regexp --quiet 'Test run with [1-9][0-9]* tests?.* passed' "$home/tests.txt" || fail "no test ran; a filter must match the name of a module, suite or function in the source"
+    grep --extended-regexp --quiet 'Test run with [1-9][0-9]* tests?.* passed' "$home/tests.txt" || fail "no test was reported as passed"
 }
