@@ -54,6 +54,8 @@ package struct Membership: Sendable {
     var healthEasesAt = Instant.start
     /// How far the disk has come; `me` has what the others were told of it.
     var leaseCeiling: UInt64 = 0
+    /// What other members remember about the disk; nil unless the lease number is withheld.
+    package internal(set) var confirmation: DiskConfirmation?
     /// Whether another node has said in this life what it knows.
     package internal(set) var hasMet = false
     /// When an address at which somebody claims to be this node is dialled next.

@@ -12,9 +12,14 @@ extension Membership {
                 continue
             }
             if valid.node == self.me.node {
-                self.absorbAboutMe(valid, at: now, into: &effects)
+                self.absorbAboutMe(valid, from: teller, at: now, into: &effects)
             } else if let index = self.index(of: valid.node) {
-                var merged = self.peers[index].record.merged(with: valid)
+                let known = self.peers[index].record
+                var merged = known.merged(with: valid)
+                // A starting node withholds its lease number, and its new description must not erase the remembered one.
+                if merged.labels != known.labels, merged.leased == nil, merged.address == known.address {
+                    merged.note(leased: known.leased)
+                }
                 if merged.liveness == .dead, valid.node != teller, self.isHeard(index, at: now) {
                     merged.liveness = .suspect
                 }
@@ -44,7 +49,7 @@ extension Membership {
     /// What others say about this node is true only if this node said it first. Anything else is an opinion to refute,
     /// or a record of an earlier life to outbid (SWIM §4.2). Only a ban is accepted.
     private mutating func absorbAboutMe(
-        _ record: MemberRecord, at now: Instant, into effects: inout [MembershipEffect]
+        _ record: MemberRecord, from teller: NodeID, at now: Instant, into effects: inout [MembershipEffect]
     ) {
         guard self.me.state != .removed else { return }
         if record.state == .removed {
@@ -53,7 +58,7 @@ extension Membership {
             self.noteOwnChange()
             return
         }
-        self.compareLease(record, into: &effects)
+        self.compareLease(record, from: teller, into: &effects)
         let isEqual = record.recordVersion == self.me.recordVersion
         if record.recordVersion > self.me.recordVersion || (isEqual && !record.describesTheSame(as: self.me)) {
             self.me.recordVersion = Membership.raised(record.recordVersion)

@@ -39,14 +39,20 @@ extension Membership {
     ///
     /// Each node hears it from this one, with what is said anyway; nobody passes it on at once.
     mutating func tellLease(into effects: inout [MembershipEffect]) {
-        guard self.hasMet, self.leaseCeiling > self.me.leased ?? 0, self.me.state != .removed else { return }
+        guard self.hasMet, self.confirmation == nil, self.leaseCeiling > self.me.leased ?? 0, self.me.state != .removed
+        else { return }
         self.me.note(leased: self.leaseCeiling)
         if self.isStopped { self.sayFarewell(into: &effects) } else { self.myNewsLeft = self.newsTransmissions }
     }
 
     /// Notes what others say of this node's disk: what they remember, an earlier life has told them.
-    func compareLease(_ record: MemberRecord, into effects: inout [MembershipEffect]) {
-        guard let leased = record.leased, leased > self.me.leased ?? 0, record.address == self.me.address else {
+    mutating func compareLease(_ record: MemberRecord, from teller: NodeID, into effects: inout [MembershipEffect]) {
+        if var confirmation = self.confirmation.take() {
+            confirmation.note(remembered: record.leased, by: teller)
+            self.confirmation = confirmation
+        }
+        let known = self.confirmation?.floor ?? self.me.leased ?? 0
+        guard let leased = record.leased, leased > known, record.address == self.me.address else {
             return
         }
         effects.append(.diskIsBehind)

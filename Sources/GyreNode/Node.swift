@@ -40,6 +40,7 @@ package struct Node: ~Copyable {
     var monitor: HealthMonitor
     var clocks: Clocks
     var dots: DotSource
+    var authors: AuthorState
     var puts: SlotTable<PutOperation>
     var gets: SlotTable<GetOperation>
     var forwards: SlotTable<ForwardOperation>
@@ -101,11 +102,12 @@ package struct Node: ~Copyable {
     ///   - known: members kept on disk by an earlier life.
     ///   - recovered: what the disk said.
     ///   - clusterID: the ID that the data directory records.
+    ///   - authorSeed: a random number for new author IDs, which must not come from the disk.
     /// - Throws: `NodeOptionsError` or `RingError` when the settings are out of range, `BucketDocumentError` or
     ///   `AccessDocumentError` when the kept bucket properties or users cannot be read.
     package init(
         options: NodeOptions, me: MemberRecord, seeds: [PeerAddress], known: [MemberRecord],
-        recovered: RecoveredState, clusterID: ClusterID? = nil, now: Now
+        recovered: RecoveredState, clusterID: ClusterID? = nil, authorSeed: UInt64 = 0, now: Now
     ) throws {
         try options.validate()
         let ringOptions = try RingOptions(partitionCount: options.partitionCount, replicas: options.quorum.replicas)
@@ -125,6 +127,7 @@ package struct Node: ~Copyable {
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
         var me = me
         me.note(leased: recovered.counterFloor)
+        me.note(author: recovered.author ?? me.node)
         self.options = options
         self.now = now
         self.me = me.node
@@ -166,6 +169,7 @@ package struct Node: ~Copyable {
             mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
         self.trees = TreeState(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.usage = UsageState(shape: shape)
+        self.authors = AuthorState(seed: authorSeed ^ ownLife)
         self.cuts = CutState(life: ownLife)
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
@@ -186,6 +190,7 @@ package struct Node: ~Copyable {
     private mutating func recover(
         _ recovered: RecoveredState, transactions open: [(id: TransactionID, record: TransactionRecord)]
     ) {
+        self.recoverAuthor(recovered)
         self.recoverTrees(recovered)
         self.recoverTransactions(open)
         self.recoverMissedWrites(recovered.missedWrites)
@@ -209,6 +214,7 @@ package struct Node: ~Copyable {
         self.requestLog.exempt = ownClient
         self.turnLog()
         self.keepLife()
+        self.storeStandbyAuthor()
         self.leaseDots()
         if self.membership.me.replaces != nil, !self.healing.mustRebuild { self.retireReplaced() }
         self.resumeInRing()
@@ -276,6 +282,7 @@ package struct Node: ~Copyable {
             self.writeLog()
             self.answerEarly()
             self.continueAccess()
+            self.continueAuthor()
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
         self.finishStep()
@@ -351,6 +358,7 @@ package struct Node: ~Copyable {
             self.withMembership { membership, now, out in
                 membership.onMessage(message, from: node, at: now, random: &random, into: &out)
             }
+            self.continueAuthor()
         case .buckets(let message): self.onBuckets(from: node, message)
         case .strictness(let message): self.onStrictness(from: node, message)
         case .access(let message): self.onAccess(from: node, message)
@@ -395,6 +403,7 @@ package struct Node: ~Copyable {
         if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.keepsTrace($0) }) }
         self.requestLog.expire(at: self.now.instant)
         self.leaseDots()
+        self.continueAuthor()
         self.deliverHints()
         self.continueCatchUps()
         self.raiseExchangeBudget(self.now.instant.since(self.clocks.lastTick))

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 package import GyreMembership
 import GyreMessages
 
@@ -9,6 +10,15 @@ extension StatusSummary {
         return ordered.compactMap { row in
             row.healthFault.map { "\($0.sentence(about: row.record.name)). \($0.advice)" }
         }
+    }
+
+    /// Warns of a key whose vector clock approaches the limit.
+    static func longContexts(_ rows: [Row]) -> [String] {
+        guard let entries = rows.compactMap({ $0.counter(StatusReport.longContextEntries) }).max() else { return [] }
+        return [
+            "the vector clock of a recently written key has \(entries) entries, and writes fail beyond "
+                + "\(VersionVector.actorsMax). Check for nodes that restart repeatedly, and move long-lived keys to new names"
+        ]
     }
 
     /// Says which requests fail because too few nodes are available.

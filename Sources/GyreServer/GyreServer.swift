@@ -381,7 +381,7 @@ extension GyreServer {
         let node = try Node(
             options: options.makeNodeOptions(), me: me, seeds: options.allSeeds, known: known ?? [],
             recovered: recovered,
-            clusterID: directory.identity.clusterID, now: clock.now)
+            clusterID: directory.identity.clusterID, authorSeed: UInt64.random(in: .min ... .max), now: clock.now)
         let identity = ShellIdentity(
             node: directory.identity.node, address: me.address, cluster: options.cluster,
             partitionCount: UInt32(options.partitionCount), format: options.format)

@@ -132,7 +132,7 @@ package struct ChangeLog: Sendable {
         }
         guard case .updated(_, _, _, .some) = outcome else { return }
         switch request {
-        case .update(_, let name, .put(let version, _, _, let now, _, _, _, _, _)):
+        case .update(_, let name, .put(let version, _, _, let now, _, _, _, _, _, _)):
             let isReplay = version.metadata.intent?.has(.replays) ?? false
             self.add(LoggedName(name, isReplay ? .received : .own), at: now)
         case .update(_, let name, .delete(_, let now)): self.add(LoggedName(name, .own), at: now)

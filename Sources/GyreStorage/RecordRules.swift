@@ -44,8 +44,10 @@ package enum RecordRules {
     /// Refused over a corrupt record, since a coordinator that forgot what it stored would name a new value with a context
     /// that is too narrow. The sibling limit binds only a put that makes matters worse.
     package static func update(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
+        if let refusal = self.refusal(toExtend: held, by: update) { return RecordDecision(.refused(refusal)) }
         guard
-            case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules, _, let proposal) = update,
+            case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules, _, let proposal, _) =
+                update,
             !(isDated && byRules), case .held(let old) = held,
             let (body, context) = Siblings.replacing(old.body, by: version, seen: seen, proposal: proposal)
         else { return self.updateDecoded(held, update, name: name) }
@@ -96,7 +98,7 @@ package enum RecordRules {
         switch update {
         case .put(
             var version, var seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skipsLimits,
-            let proposal):
+            let proposal, _):
             if let proposal, !self.admits(proposal, over: siblings) { return RecordDecision(.refused(.outbid)) }
             if !isDated { self.date(&version, after: siblings) }
             let marked = proposal == nil ? nil : self.dotToMark(of: version)
@@ -306,7 +308,7 @@ package enum RecordRules {
     )
         -> StorageRefusal?
     {
-        guard case .put(_, _, _, _, _, _, _, let skipsClientLimits, _) = update, record.versionCount > 1 else {
+        guard case .put(_, _, _, _, _, _, _, let skipsClientLimits, _, _) = update, record.versionCount > 1 else {
             return nil
         }
         let longestString = siblings.versions.lazy.filter { $0.collectionKind == nil }.map(\.value.readableBytes).max()

@@ -34,9 +34,11 @@ package enum Update: Sendable {
     /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`.
     /// With `skipsClientLimits`, the sibling limits for clients do not apply, so that a restore can write a merged record.
     /// With a `proposal`, the new version is marked and the record gets that ballot.
+    /// With `mayDelegate`, the put is refused if it would add an entry to a long context.
     case put(
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
-        isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false, proposal: WriteProposal? = nil)
+        isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false, proposal: WriteProposal? = nil,
+        mayDelegate: Bool = false)
     /// Removes what `seen` covers; issues no dot.
     case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0))
 
@@ -44,7 +46,7 @@ package enum Update: Sendable {
     ///
     /// An increment that meets a string which is not a number keeps that string.
     package var mayKeepValue: Bool {
-        guard case .put(let version, _, _, _, _, _, _, _, _) = self else { return false }
+        guard case .put(let version, _, _, _, _, _, _, _, _, _) = self else { return false }
         return version.metadata.increment != nil
     }
 }
@@ -228,8 +230,8 @@ package enum StorageRequest: Sendable {
     /// How many bytes of values or records the request brings, about.
     package var writtenBytes: Int {
         switch self {
-        case .update(_, _, .put(let version, _, _, _, _, _, _, _, _)),
-            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _, _), _)):
+        case .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _)),
+            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _), _)):
             version.value.readableBytes
         case .merge(_, _, let record, _, _, _), .heal(_, _, let record), .hint(_, .keep(_, _, let record, _)):
             record.readableBytes
@@ -285,6 +287,8 @@ package enum StorageRefusal: Hashable, Sendable {
     case behind(JournalMark)
     /// The dot of the put is covered by the context held: somebody forged a context. Another coordinator can do it.
     case dotCovered
+    /// The put would add an entry to this long context, which another coordinator may be able to avoid.
+    case longContext(VersionVector)
     /// An open transaction appends to the record, which has to stay as it is until then.
     case prepared
     /// The put has a ballot that is too low, or it is a plain `SET` and the record has an unmarked version.
@@ -388,6 +392,8 @@ package struct RecoveredState: Sendable {
     package var hints: [HintBacklog] = []
     /// The document `author`, if there is one.
     package var author: NodeID?
+    /// Whether `author` was drawn when the store was opened, so that the disk needs no confirmation.
+    package var isAuthorUnused = false
     /// The document `presence`, if there is one.
     package var presence: ByteBuffer?
     /// The document `bucketLeaves`, if there is one that can be read.

@@ -160,6 +160,17 @@ import Testing
         #expect(!self.feed(&membership, .state([twin])).contains(.diskIsBehind))
     }
 
+    @Test mutating func aNewDescriptionWithoutALeaseNumberKeepsTheRememberedOne() {
+        var membership = self.make(state: .normal)
+        var record = makeRecord(9)
+        record.note(leased: 40)
+        _ = self.feed(&membership, .state([record]))
+        record.note(leased: nil)
+        record.recordVersion += 1
+        _ = self.feed(&membership, .state([record]))
+        #expect(membership.record(of: self.other)?.leased == 40)
+    }
+
     @Test mutating func whatADiskRemembersOfOtherDisksCountsForNothing() {
         var known = makeRecord(9)
         known.note(leased: 50)

@@ -73,7 +73,10 @@ package final class LevelDBEngine: Sendable {
         do {
             self.database = try LevelDB(path: path, options)
             var recovered = try Self.recover(self.database, owner, adopting, into: self.counters)
-            if let author = try Self.beginLife(self.database, options) { recovered.author = author }
+            if let author = try Self.beginLife(self.database, options) {
+                recovered.author = author
+                recovered.isAuthorUnused = true
+            }
             self.counters.liveBytes.store(Self.liveBytes(self.database), ordering: .relaxed)
             self.recovered = recovered
         } catch let error as StoreOpenError {

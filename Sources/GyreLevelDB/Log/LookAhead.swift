@@ -82,7 +82,7 @@ extension CommitWriter {
         for request in requests {
             switch request {
             case .update(_, let name, .delete): names.append(name)
-            case .update(_, let name, .put(let version, _, _, _, _, _, _, _, _)) where version.metadata.isEnding:
+            case .update(_, let name, .put(let version, _, _, _, _, _, _, _, _, _)) where version.metadata.isEnding:
                 names.append(name)
             case .merge(_, let name, let record, let kind, _, _)
             where kind != .background && record.readableBytes <= Self.tombstoneBytesMost && Siblings.isEnded(record):

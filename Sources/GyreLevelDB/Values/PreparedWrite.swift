@@ -81,8 +81,8 @@ struct WritePreparer: ~Copyable {
     /// A journal is left to the writer, which postpones it if it is long. Here it would delay all other large writes.
     private static func bringsJournal(_ request: StorageRequest) -> Bool {
         switch request {
-        case .update(_, _, .put(let version, _, _, _, _, _, _, _, _)),
-            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _, _), _)):
+        case .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _)),
+            .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _), _)):
             version.metadata.appendsTo != nil
         case .merge(_, _, let record, _, _, _), .hint(_, .keep(_, _, let record, _)): Siblings.isJournal(record)
         default: false

@@ -191,7 +191,7 @@ extension Node {
         switch change {
         case .mode(let record): return .mode(record)
         case .user(let name, let rights, let takesAway):
-            guard let dot = self.dots.issue() else { return nil }
+            guard let dot = self.issueDot() else { return nil }
             guard let known = self.access.spread.staged[name] else {
                 return .user(.new(name, rights, as: dot))
             }

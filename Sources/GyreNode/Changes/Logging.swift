@@ -107,9 +107,8 @@ extension Node {
         for one in part.records {
             let versions =
                 self.mergesByRules(in: one.name.bucket) ? (try? Siblings(encoded: one.record))?.versions ?? [] : []
-            if versions.count == 1, versions[0].dot.node != self.me,
-                part.parties?.holders.contains(versions[0].dot.node) ?? false,
-                self.isReachable(versions[0].dot.node)
+            if versions.count == 1, let writer = versions[0].dot.node.writer(among: part.parties?.holders ?? []),
+                writer != self.me, self.isReachable(writer)
             {
                 continue
             }

@@ -32,6 +32,8 @@ struct Healing: ~Copyable {
     var keptMissedWrites: [NodeID] = []
     /// Corrupt records.
     var heals: SlotTable<HealOperation>
+    /// The keys whose healed records are being written. A second heal could renew the author ID needlessly.
+    var replacing: Set<ObjectName> = []
 
     init(life: UInt64, budget: Int64, mustRebuild: Bool) {
         self.exchanges = SlotTable(kind: .exchange, life: life)

@@ -17,8 +17,7 @@ extension Node {
     /// taken (docs/internals/causality.md).
     mutating func fallbackAuthor(for target: NodeID) -> NodeID {
         if let author = self.handoff.authors[target] { return author }
-        let place = StableHash.xxh3(self.me.rawValue, seed: target.rawValue)
-        let author = NodeID(rawValue: StableHash.xxh3(self.dots.unissued, seed: place) | 1)
+        let author = self.authors.drawTemporary()
         self.handoff.authors[target] = author
         return author
     }

@@ -86,9 +86,8 @@ extension Node {
     ///
     /// If it has none, the ordinary merge applies. That also lets the sender's ballots drop a write that has failed.
     private func hasOtherWriter(_ local: Siblings, than sender: RemoteRegion) -> Bool {
-        local.versions.contains { version in
-            !sender.members.contains { $0.node == version.dot.node } && !sender.record.banned.contains(version.dot.node)
-        }
+        let nodes = sender.members.map(\.node) + sender.record.banned
+        return local.versions.contains { $0.dot.node.writer(among: nodes) == nil }
     }
 
     mutating func onReplayed(_ tag: UInt64, _ outcome: ReplayOutcome) {

@@ -29,9 +29,7 @@ extension Node {
     /// What this node has written until now; what it writes later is dated later.
     private mutating func ownMoment() -> Moment {
         self.transactions.flushedAt = self.now.instant
-        return Moment(
-            unissued: VersionVector([Dot(node: self.dots.author, counter: self.dots.unissued)]),
-            date: self.clocks.cluster.date(at: self.now))
+        return Moment(unissued: self.unissuedDots(), date: self.clocks.cluster.date(at: self.now))
     }
 
     /// Asks all who can be reached. Whoever cannot takes part by the dates of what it wrote.

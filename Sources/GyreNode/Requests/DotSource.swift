@@ -16,8 +16,8 @@ struct DotSource {
     var hasWritten = false
     private var noteAt = Instant.start
 
-    /// The name in the dots: the node's identity, unless a record here was healed (docs/internals/causality.md).
-    private(set) var author: NodeID
+    /// The author ID in the dots. It is the node's ID until `Node+Authors.swift` renews it.
+    var author: NodeID
     private let block: UInt64
     private var nextCounter: UInt64
     private(set) var ceiling: UInt64 = 0
@@ -41,11 +41,6 @@ struct DotSource {
         guard self.isLeased else { return nil }
         defer { self.nextCounter += 1 }
         return Dot(node: author ?? self.author, counter: self.nextCounter)
-    }
-
-    /// Takes a name that no dot has had: made of the old one and of the lowest counter that was never issued.
-    mutating func renew() {
-        self.author = NodeID(rawValue: StableHash.xxh3(self.nextCounter, seed: self.author.rawValue) | 1)
     }
 
     /// The ceiling to ask the disk for, when half of what was asked for is used up.

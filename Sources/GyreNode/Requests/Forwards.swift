@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 import GyreRing
+import GyreStorage
 
 /// Requests that this node passes to an owner of their key.
 extension Node {
@@ -13,7 +14,7 @@ extension Node {
     /// Hands the operation to the first owner that can be reached, or else to a fallback; it is not handed on again.
     mutating func forward(
         _ request: ClientRequest, _ target: ReplyTarget, replicas: ReplicaSet, needed: UInt8, deadline: Instant,
-        besides refuser: NodeID? = nil, isRefuserFull: Bool = false
+        besides refuser: NodeID? = nil, isRefuserFull: Bool = false, delegate: NodeID? = nil
     ) {
         let isFull = self.disk.refuses(request)
         if case .peer(let node, _) = target {
@@ -24,7 +25,7 @@ extension Node {
             return self.answer(target, .failed(.notMember))
         }
         let now = self.now.instant
-        guard let owner = self.coordinator(among: replicas, for: target, besides: refuser) else {
+        guard let owner = delegate ?? self.coordinator(among: replicas, for: target, besides: refuser) else {
             if isRefuserFull || isFull && replicas.place(of: self.me) != nil {
                 return self.answer(target, .failed(.diskFull))
             }
@@ -33,7 +34,7 @@ extension Node {
         }
         let isWrite = if case .get = request { false } else { true }
         var position: UInt64?
-        if case .client = target, case .write(let write) = request {
+        if case .client = target, case .write(let write) = request, delegate == nil {
             let isLong = request.valueBytes >= PeerMessage.longBytes
             position = self.forwarding.admit(write.name, to: owner, isLong: isLong) {
                 guard refuser == nil else { return nil }
@@ -52,7 +53,8 @@ extension Node {
             ForwardOperation(
                 target: target, request: request, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,
                 resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), hedgeAt: hedgeAt,
-                position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation))
+                position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation,
+                isDelegated: delegate != nil))
         self.traces.keep(tag)
         self.counters.forwards += 1
         if !isWrite { self.forwarding.noteRead() }
@@ -62,8 +64,14 @@ extension Node {
         self.sendForward(tag, to: owner, request, deadline: deadline)
     }
 
-    /// The best other node to coordinate a request. A slow owner comes after the other owners, but before fallbacks.
+    /// The best other node to coordinate a request.
     private func coordinator(among replicas: ReplicaSet, for target: ReplyTarget, besides other: NodeID?) -> NodeID? {
+        let candidates = self.coordinators(among: replicas, for: target, besides: other)
+        return candidates.first { !self.peers.quiet.contains($0) } ?? candidates.first
+    }
+
+    /// The other nodes that could coordinate a request. A slow owner comes after the other owners, but before fallbacks.
+    func coordinators(among replicas: ReplicaSet, for target: ReplyTarget, besides other: NodeID?) -> [NodeID] {
         let owners = replicas.primaries.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
         let fallbacks = replicas.replaced.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
         var candidates = (self.slowestLast(owners) + fallbacks)
@@ -73,9 +81,15 @@ extension Node {
             let granting = self.locks[index].owners
             // A write with a ballot is first stored only where its lock stands.
             let others = self.locks[index].strict == nil ? candidates.filter { !granting.contains($0) } : []
-            candidates = candidates.filter(granting.contains) + others
+            candidates = candidates.filter(granting.contains)
+            if let context = RecordRules.longContext(of: self.locks[index].read.record),
+                let preferred = candidates.firstIndex(where: { self.isPreferredCoordinator($0, for: context) })
+            {
+                candidates.swapAt(0, preferred)
+            }
+            candidates += others
         }
-        return candidates.first { !self.peers.quiet.contains($0) } ?? candidates.first
+        return candidates
     }
 
     @discardableResult
@@ -224,6 +238,10 @@ extension Node {
         if case .failed(let failure) = response, operation.wasSentAgain, operation.isWrite {
             // What it does not know, or refuses, may be what it did when it was asked first.
             if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
+        }
+        if operation.isDelegated, case .failed(let failure) = response, !failure.mayHaveEffect {
+            self.endForward(index)
+            return self.takeBack(operation.request, operation.target, deadline: operation.deadline)
         }
         if response == .failed(.notMember), self.waitsForRing(operation, tag) {
             self.endForward(index)

@@ -155,6 +155,8 @@ struct ForwardOperation {
     let needed: UInt8
     /// The state of the ring by which the owner was chosen.
     let generation: UInt64
+    /// Whether this node is an owner, and coordinates the write itself if the other owner refuses it.
+    var isDelegated = false
 
     /// Only plain `SET`s are sent by a pipeline before the previous write of their key has ended.
     var isPlainSet: Bool { if case .write(let write) = self.request { write.isPlainSet } else { false } }
@@ -169,6 +171,7 @@ struct ForwardOperation {
 struct HealOperation {
     let name: ObjectName
     let owners: ArraySlice<NodeID>
+    let started: Instant
     let deadline: Instant
     var waiting: SlotSet
     var merged: Siblings

@@ -19,7 +19,7 @@ extension Node {
         if !self.disk.keepsValueFiles, request.valueBytes > ObjectRecord.largeBytes {
             self.disk.keepsValueFiles = self.mayWrite(.valueFiles)
         }
-        guard let update = self.update(for: write, asFallbackFor: hintTarget, proposal: admission.proposal) else {
+        guard let update = self.update(for: write, asFallbackFor: hintTarget, admission) else {
             self.counters.overloaded += 1
             return self.answer(admission.target, .failed(.overloaded))
         }
@@ -75,18 +75,21 @@ extension Node {
         return true
     }
 
-    private mutating func update(for write: WriteRequest, asFallbackFor target: NodeID?, proposal: WriteProposal?)
+    private mutating func update(for write: WriteRequest, asFallbackFor target: NodeID?, _ admission: Admission)
         -> Update?
     {
         if case .delete(let delete) = write, delete.seen == .blind || !self.mergesByRules(in: delete.name.bucket) {
             return .delete(seen: delete.seen, now: self.now.wall)
         }
-        guard let dot = self.dots.issue(as: target.map { self.fallbackAuthor(for: $0) }) else { return nil }
-        return self.update(for: write.asPut, dot, proposal: proposal)
+        let fallbackAuthor = target.map { self.fallbackAuthor(for: $0) }
+        guard let dot = target == nil ? self.issueDot() : self.dots.issue(as: fallbackAuthor) else { return nil }
+        let mayDelegate = target == nil && self.mayDelegate(write, admission)
+        return self.update(for: write.asPut, dot, proposal: admission.proposal, mayDelegate: mayDelegate)
     }
 
     /// What a put does to a record, under that dot.
-    mutating func update(for put: PutRequest, _ dot: Dot, proposal: WriteProposal?) -> Update {
+    mutating func update(for put: PutRequest, _ dot: Dot, proposal: WriteProposal?, mayDelegate: Bool = false) -> Update
+    {
         let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
         let expiry = (put.timeToLiveMilliseconds ?? standard).flatMap { span -> WallTime? in
             guard span != PutRequest.forever else { return nil }
@@ -111,7 +114,7 @@ extension Node {
             collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
             isDated: put.time != nil,
             byRules: self.mergesByRules(in: put.name.bucket) ? !put.metadata.carriesRead : put.metadata.intent != nil,
-            skipsClientLimits: put.skipsClientLimits, proposal: proposal)
+            skipsClientLimits: put.skipsClientLimits, proposal: proposal, mayDelegate: mayDelegate)
     }
 
     /// Sends the record to the other owners while the own disk syncs it. Not a tail: for an owner that is behind, the own disk must have the rest.
@@ -134,6 +137,8 @@ extension Node {
         case .updated(let record, _, let context, let change):
             if self.puts[index].replicas.target(at: self.puts[index].ownPlace) == nil {
                 self.noteChange(change, of: self.puts[index].name)
+                self.authors.written.insert(self.puts[index].name.token)
+                self.noteLength(of: context)
             } else {
                 self.noteHint(for: self.puts[index].replicas.owners.node(at: self.puts[index].ownPlace))
             }
@@ -265,6 +270,7 @@ extension Node {
         self.requestLog.forget(operation.id)
         let failure: Failure
         switch refusal {
+        case .longContext(let context): return self.delegate(operation, context: context)
         case .exists: failure = .exists
         case .journalChanged, .behind, .outbid, .promised, .superseded: failure = .conflict
         case .prepared: failure = .overloaded

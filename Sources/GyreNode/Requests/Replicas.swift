@@ -170,7 +170,7 @@ extension Node {
         for figure in self.transferFigures() {
             counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
         }
-        counters += self.transactionFigures + self.transferPace.counters
+        counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
         counters += self.timeCounters + self.healing.missedWrites.counters
         if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
         let quorumNodes = max(self.quorum.reads, self.quorum.writes)
@@ -205,7 +205,8 @@ extension Node {
         let owners = self.allOwners(of: name.token)[...]
         var underWay: [Int] = []
         self.healing.heals.indices(into: &underWay) { $0.name == name }
-        guard underWay.isEmpty, self.healing.heals.count < self.options.healsMax, owners.count > 1,
+        guard underWay.isEmpty, !self.healing.replacing.contains(name),
+            self.healing.heals.count < self.options.healsMax, owners.count > 1,
             let ownSlot = owners.slot(of: self.me), self.reachableSlots(owners).count == owners.count
         else { return }
         self.event(.corruptRecord(name.token))
@@ -215,7 +216,7 @@ extension Node {
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
         let tag = self.healing.heals.insert(
             HealOperation(
-                name: name, owners: owners, deadline: self.now.instant.advanced(by: timeout),
+                name: name, owners: owners, started: self.now.instant, deadline: self.now.instant.advanced(by: timeout),
                 waiting: waiting, merged: Siblings()))
         for slot in waiting {
             self.send(owners.node(at: slot), .fetch(tag: tag, name: name, whole: true))
@@ -247,14 +248,9 @@ extension Node {
         guard !heal.merged.isEmpty else { return }
         let record = heal.merged.encoded
         self.noteFormat(of: record)
-        // The record that is gone may have held dots of this node that only a hint somewhere has by now. A context entry for
-        // later ones would claim them, so later ones get another name, and that is on the disk before the record is.
-        self.dots.renew()
+        self.renewAuthor(before: heal)
         self.refuseUnprepared()
-        let note = self.diskTag(.note)
-        self.store(
-            .keep(
-                note, document: .author, ByteBuffer(integer: self.dots.author.rawValue)))
+        self.healing.replacing.insert(heal.name)
         let work = self.diskTag(.heal(heal.name))
         self.store(.heal(work, heal.name, record: record))
     }

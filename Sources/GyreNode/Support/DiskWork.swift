@@ -24,6 +24,8 @@ enum DiskWork {
     case heal(ObjectName)
     /// Leasing dots.
     case lease
+    /// Storing a new author ID.
+    case author
     /// Writing down what the next life wants to know; nobody waits for it.
     case note
     /// Finding out whether the disk answers at all.
@@ -147,6 +149,7 @@ extension Node {
             if case .refused(.corrupt) = outcome { self.beginHeal(name) }
         case .catchUp(let lag, let tag, let mark): self.onCatchUpRead(lag, tag, after: mark, outcome)
         case .heal(let name):
+            self.healing.replacing.remove(name)
             guard case .merged(_, _, let change) = outcome else { return }
             self.noteChange(change, of: name)
             self.counters.healed += 1
@@ -155,6 +158,7 @@ extension Node {
             guard case .leased(let ceiling) = outcome else { return }
             self.dots.onLeased(ceiling)
             self.withMembership { membership, _, out in membership.noteLease(ceiling, into: &out) }
+        case .author: self.onAuthorStored()
         case .note: break
         case .check: self.onDiskChecked()
         case .figures: self.onFigures(outcome)

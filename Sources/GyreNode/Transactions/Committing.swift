@@ -75,9 +75,15 @@ extension Node {
         if case .put(let put) = self.prepared(limited, after: read.record, at: read.at, latest: read.latest) {
             let isEnding = put.metadata.isEnding
             if !isEnding { own.diskNeed = min(own.diskNeed, put.diskNeed) }
-            let holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter {
+            var holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter {
                 let hasRoom = $0.fullDisk?.coordinates(put.diskNeed, bytes: put.value.readableBytes) ?? true
                 return $0.dot != nil && (hasRoom || isEnding)
+            }
+            if let context = RecordRules.longContext(of: read.record) {
+                self.noteLength(of: context)
+                let preferred = holders.filter { holder in holder.dot.map { context.counter(of: $0.node) > 0 } ?? false
+                }
+                if !preferred.isEmpty { holders = preferred }
             }
             if let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot {
                 if !own.authors.contains(author.node) { own.authors.append(author.node) }
@@ -85,7 +91,7 @@ extension Node {
             } else {
                 // Older programs give no dots when their disks are full, and must still delete.
                 // A name that is used once claims no other write.
-                let name = NodeID(rawValue: StableHash.xxh3(self.dots.unissued, seed: ~self.me.rawValue) | 1)
+                let name = self.authors.drawTemporary()
                 guard isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
                 update = self.update(for: put, dot, proposal: proposal)
             }

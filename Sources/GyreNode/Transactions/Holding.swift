@@ -114,7 +114,7 @@ extension Node {
         switch part.phase {
         case .locking:
             if let request = part.voteRequest { return self.continueValidation(of: request, in: part) }
-            guard let dot = self.dots.issue() else { return self.refuse(part) }
+            guard let dot = self.issueDot() else { return self.refuse(part) }
             let answer = TransactionMessage.locked(
                 round: part.round, count: UInt32(part.names.count), grant: part.grant, dot: dot,
                 fullDisk: self.disk.roomIfFull)
@@ -177,6 +177,7 @@ extension Node {
         for one in records {
             self.transactions.prepared[one.name] = (part, one.record)
             self.transactions.preparedBytes += one.bytes
+            self.noteAuthor(ofPrepared: one)
             self.transactions.recent.note(one.name, open: 1, at: self.now.instant)
         }
     }

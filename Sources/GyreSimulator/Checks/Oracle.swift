@@ -146,7 +146,7 @@ struct Oracle: Sendable {
         let key = place.key
         let before = self.twin(node, place)
         switch update {
-        case .put(let version, let seen, _, _, _, _, _, _, let proposal):
+        case .put(let version, let seen, _, _, _, _, _, _, let proposal, _):
             guard self.issued.insert(version.dot).inserted else {
                 throw Violation("INV 3", "dot \(version.dot) was issued a second time, for \(self.keys[key].text)")
             }

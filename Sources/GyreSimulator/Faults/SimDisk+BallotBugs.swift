@@ -51,13 +51,13 @@ extension SimDisk {
 
 extension Update {
     fileprivate var proposal: WriteProposal? {
-        if case .put(_, _, _, _, _, _, _, _, let proposal) = self { proposal } else { nil }
+        if case .put(_, _, _, _, _, _, _, _, let proposal, _) = self { proposal } else { nil }
     }
 
     fileprivate func with(_ proposal: WriteProposal?) -> Update {
         guard
             case .put(
-                let version, let seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skips, _) =
+                let version, let seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skips, _, _) =
                 self
         else { return self }
         return .put(

@@ -208,12 +208,17 @@ package final class RedisCluster {
     /// Makes a copy of all disks.
     package func copyDisks() { for node in self.world.nodes.indices { self.world.copyDisk(of: node) } }
 
+    /// Replaces the disk of a stopped node with its copy.
+    package func putBackDisk(of node: Int) {
+        if let copy = self.world.nodes[node].copy { self.world.nodes[node].disk = copy }
+    }
+
     /// Ends all nodes and starts them again, with that format if there is one, and on the copies if they are `putBack`.
     package func restart(format: FormatVersion? = nil, putBack: Bool = false) throws {
         for machine in self.world.members {
             try self.kill(machine.index)
             machine.format = format ?? machine.format
-            if putBack, let copy = machine.copy { machine.disk = copy }
+            if putBack { self.putBackDisk(of: machine.index) }
         }
         for machine in self.world.members { try self.start(machine.index) }
     }

@@ -244,17 +244,18 @@ extension SimDisk {
         switch (self.bug, request) {
         case (
             .contextTooNarrow,
-            .update(let tag, let name, .put(let version, .given(let context), let ifAbsent, let now, _, _, _, _, _))
+            .update(let tag, let name, .put(let version, .given(let context), let ifAbsent, let now, _, _, _, _, _, _))
         ):
             let narrow = VersionVector(Array(context.entries.dropLast()))
             return (.update(tag, name, .put(version, seen: .given(narrow), ifAbsent: ifAbsent, now: now)), nil)
         case (
             .dateByOwnClock,
-            .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _, _, _, _))
+            .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _, _, _, _, _))
         ):
             return (.update(tag, name, .put(version, seen: seen, ifAbsent: ifAbsent, now: now, isDated: true)), nil)
         case (
-            .countByValue, .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _, _, _, _))
+            .countByValue,
+            .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _, _, _, _, _))
         )
         where version.isCounter && version.collectionKind == nil && version.metadata.increment != nil:
             let sum = self.siblings(name).showingLatest().versions.first.flatMap { Counter.number($0.value) } ?? 0
@@ -264,14 +265,14 @@ extension SimDisk {
             return (.update(tag, name, .put(plain, seen: seen, ifAbsent: ifAbsent, now: now)), nil)
         case (
             .countOnOwnRecord,
-            .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _, _, _, _))
+            .update(let tag, let name, .put(let version, let seen, let ifAbsent, let now, _, _, _, _, _, _))
         )
         where version.isCounter && version.collectionKind == nil && version.metadata.increment != nil:
             let bare = Version(
                 dot: version.dot, time: version.time, expiry: nil,
                 metadata: Counter.adding(version.metadata.increment ?? 0), value: version.value)
             return (.update(tag, name, .put(bare, seen: seen, ifAbsent: ifAbsent, now: now)), nil)
-        case (.gatherByValue, .update(let tag, let name, .put(let version, _, let ifAbsent, let now, _, _, _, _, _)))
+        case (.gatherByValue, .update(let tag, let name, .put(let version, _, let ifAbsent, let now, _, _, _, _, _, _)))
         where version.collectionKind != nil:
             let all = Seen.given(self.siblings(name).context)
             return (

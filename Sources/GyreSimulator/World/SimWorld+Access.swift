@@ -160,7 +160,7 @@ extension SimWorld {
         case .setMode: if let record = table.modeRecord, record.node == me { own = [.mode(record)] }
         case .change(let name, _, _):
             // What others told is in force before it is on this disk.
-            for version in table[name]?.versions ?? [] where version.dot.node == me {
+            for version in table[name]?.versions ?? [] where version.dot.node.writer(among: [me]) == me {
                 own.append(.user(UserRecord(name: name, version: version)))
             }
         }

@@ -278,7 +278,10 @@ final class SimWorld {
         if self.plan.sendsEarly, machine.lives > 1, self.options.plantedBug == nil {
             recovered.author = NodeID(rawValue: StableHash.xxh3(machine.lives, seed: machine.id.rawValue) | 1)
             recovered.mayHaveForgotten = true
+            recovered.isAuthorUnused = true
         }
+        // A new author ID would hide the planted bugs that forget dots.
+        if self.options.plantedBug != nil { recovered.isAuthorUnused = true }
         var known: [MemberRecord] = []
         if let bytes = recovered.members {
             var reader = ByteReader(bytes)
@@ -303,7 +306,7 @@ final class SimWorld {
             options.membership.formsCluster = machine.isLate ? self.plan.isGentle && !machine.isHeld : !machine.isHeld
             let node = try Node(
                 options: options, me: record, seeds: seeds, known: known, recovered: recovered,
-                clusterID: machine.clusterID,
+                clusterID: machine.clusterID, authorSeed: machine.lives,
                 now: machine.clocks(at: self.queue.now))
             machine.life = SimNode.Life(
                 node: node, random: machine.randomRoot.split("life", index: machine.lives))

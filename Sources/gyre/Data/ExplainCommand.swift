@@ -77,8 +77,11 @@ struct ExplainCommand: AsyncParsableCommand {
         for node in explanation.nodes { names[node.node] = node.name }
         func named(_ dot: String) -> String {
             let parts = dot.split(separator: ":")
-            guard parts.count == 2, let name = names[String(parts[0])] else { return dot }
-            return "\(name):\(parts[1])"
+            guard parts.count == 2 else { return dot }
+            if let name = names[String(parts[0])] { return "\(name):\(parts[1])" }
+            // A renewed author ID has the first half of its node's ID.
+            guard let node = explanation.nodes.first(where: { $0.node.prefix(8) == dot.prefix(8) }) else { return dot }
+            return "\(node.name)/\(dot.dropFirst(8))"
         }
         var holders: [(digest: UInt64, names: [String], cause: String)] = []
         for node in explanation.nodes {

@@ -92,7 +92,7 @@ private final class Sites {
         switch (request, outcome) {
         case (.update(_, let name, let update), .updated(let bytes, _, _, _)),
             (.hint(_, .update(_, let name, let update, _)), .updated(let bytes, _, _, _)):
-            guard case .put(let put, let seen, _, let now, _, _, _, _, _) = update,
+            guard case .put(let put, let seen, _, let now, _, _, _, _, _, _) = update,
                 let record = try? Siblings(encoded: bytes),
                 let version = record.versions.first(where: { $0.dot == put.dot }),
                 var edit = Self.isJoin(put) ? .settle : self.edits[name]

@@ -1,0 +1,30 @@
+package import GyreBase
+
+extension MemberRecord {
+    /// The name of the label in which a node publishes an author ID that differs from its node ID.
+    private static let authorLabel = "author"
+
+    /// The author ID that the node last published. It may be outdated, so it only guides the choice of a coordinator.
+    package var author: NodeID {
+        self.labels.first { $0.name == Self.authorLabel }.flatMap { NodeID(hexadecimal: $0.value) } ?? self.node
+    }
+
+    /// Replaces the author ID in the record.
+    package mutating func note(author: NodeID) {
+        self.labels.removeAll { $0.name == Self.authorLabel }
+        guard author != self.node, self.labels.count < Self.labelsMax else { return }
+        self.labels.append(MemberLabel(name: Self.authorLabel, value: author.description))
+        self.labels.sort()
+    }
+}
+
+extension Membership {
+    /// Tells the other members which author ID this node uses.
+    package mutating func publish(author: NodeID, into effects: inout [MembershipEffect]) {
+        guard author != self.me.author, self.me.state != .removed, !self.isStopped else { return }
+        self.me.note(author: author)
+        self.me.recordVersion = Membership.raised(self.me.recordVersion)
+        self.noteOwnChange()
+        self.finish(into: &effects)
+    }
+}

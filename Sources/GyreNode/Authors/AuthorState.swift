@@ -1,0 +1,43 @@
+package import GyreBase
+
+/// What a node needs to decide when its author ID must change (docs/internals/causality.md).
+struct AuthorState {
+    /// Whether the node has yet to decide if it keeps the author ID that it found on its disk.
+    var isUndecided = false
+    /// The ID that the disk records while the node is undecided. No dot has used it.
+    var standby: NodeID?
+    /// When the node stops waiting for confirmations.
+    var decideAt = Instant.distantFuture
+    /// How many writes of a new author ID the disk has not completed.
+    var unsyncedCount = 0
+    /// Whether the author ID or the lease number has yet to be published.
+    var mustPublish = false
+    /// The author ID before the last renewal.
+    var previous: NodeID?
+    /// The keys that were written since a heal renewed the author ID.
+    var written = WrittenKeys()
+    /// Whether the write that is being admitted must not be delegated again.
+    var isTakingBack = false
+    /// The number of entries in the longest context that was written recently, and until when it is reported.
+    var longContext = (entries: 0, until: Instant.start)
+    private var random: SeededRandom
+
+    init(seed: UInt64) { self.random = SeededRandom(seed: seed) }
+
+    /// A random ID for temporary use. An ID that was derived from the disk would be repeated after a rollback.
+    mutating func drawTemporary() -> NodeID { NodeID(rawValue: self.random.next() | 1) }
+
+    /// A random ID that has the upper half of the node's ID, so that its dots can be attributed to the node.
+    mutating func draw(for node: NodeID) -> NodeID {
+        NodeID(rawValue: node.rawValue & ~0xFFFF_FFFF | max(1, self.random.next() >> 32))
+    }
+}
+
+extension NodeID {
+    /// The node that uses or has used this author ID, if exactly one of `nodes` matches.
+    package func writer(among nodes: [NodeID]) -> NodeID? {
+        if nodes.contains(self) { return self }
+        let matches = Set(nodes.filter { $0.rawValue >> 32 == self.rawValue >> 32 })
+        return matches.count == 1 ? matches.first : nil
+    }
+}

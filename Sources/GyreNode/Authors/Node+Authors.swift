@@ -1,0 +1,150 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import GyreRing
+import GyreStorage
+import NIOCore
+
+/// Takes a new author ID whenever the disk may have forgotten a dot of the current one (docs/internals/causality.md).
+extension Node {
+    /// How long after its first contact a node withholds its lease number for members that have not answered.
+    private static let confirmationTimeout = TimeSpan.seconds(1)
+
+    /// A new dot under this node's author ID; nil when the lease is used up.
+    mutating func issueDot() -> Dot? {
+        if self.authors.isUndecided { self.decideAuthor(mayWait: false) }
+        return self.dots.issue()
+    }
+
+    /// For the cutoff of a clear: the first unissued dot of the current author ID and of the known earlier ones.
+    mutating func unissuedDots() -> VersionVector {
+        if self.authors.isUndecided { self.decideAuthor(mayWait: false) }
+        var dots = [Dot(node: self.dots.author, counter: self.dots.unissued)]
+        guard 3 * self.membership.members.count <= VersionVector.actorsMax else { return VersionVector(dots) }
+        // A restored disk does not know the last dot of an earlier ID, but no dot can follow once the new ID is synced.
+        let end = self.authors.unsyncedCount == 0 ? UInt64.max : self.dots.unissued
+        for author in [self.me, self.authors.previous ?? self.me] where author != self.dots.author {
+            dots.append(Dot(node: author, counter: end))
+        }
+        return VersionVector(dots)
+    }
+
+    // MARK: - Startup
+
+    /// Starts the confirmation of the disk, unless its author ID has never been used.
+    mutating func recoverAuthor(_ recovered: RecoveredState) {
+        guard recovered.counterFloor > 1, !recovered.isAuthorUnused else { return }
+        self.authors.isUndecided = true
+        self.authors.mustPublish = true
+        self.membership.withholdLease()
+    }
+
+    /// Replaces the author ID on disk before the first lease.
+    ///
+    /// That lease can lift a restored disk above the number that other members remember. If the node then stopped
+    /// without a decision, they would confirm the disk at its next start.
+    mutating func storeStandbyAuthor() {
+        guard self.authors.isUndecided, !self.diskWitnesses().isEmpty else { return }
+        self.authors.standby = self.storeNewAuthor()
+    }
+
+    /// Decides about the author ID if that is due, and publishes the result once it is on disk.
+    mutating func continueAuthor() {
+        guard self.authors.mustPublish, self.membership.hasMet else { return }
+        if self.authors.isUndecided {
+            let now = self.now.instant
+            self.authors.decideAt = min(self.authors.decideAt, now.advanced(by: Self.confirmationTimeout))
+            self.decideAuthor(mayWait: now < self.authors.decideAt && !self.draining)
+        }
+        guard !self.authors.isUndecided, self.authors.unsyncedCount == 0 else { return }
+        self.authors.mustPublish = false
+        let author = self.dots.author
+        self.withMembership { membership, _, out in
+            membership.publish(author: author, into: &out)
+            membership.publishLease(into: &out)
+        }
+    }
+
+    private mutating func decideAuthor(mayWait: Bool) {
+        // A cluster of one keeps its ID, but stays undecided: its disk may be a copy from before other members joined.
+        guard self.authors.standby != nil || self.membership.hasMet || self.peers.reachable.count > 1,
+            let confirmation = self.membership.confirmation
+        else { return }
+        guard !confirmation.isDenied, confirmation.confirmers.isSuperset(of: self.diskWitnesses()) else {
+            if confirmation.isDenied || !mayWait { self.renewAuthor() }
+            return
+        }
+        self.authors.isUndecided = false
+        // Nothing waits for this write. If a crash loses it, the node continues with the unused standby ID.
+        if self.authors.standby.take() != nil { self.store(author: self.dots.author, as: .note) }
+    }
+
+    /// The members that share a partition with this node. If there is none, as with N = 1, all other members.
+    private func diskWitnesses() -> [NodeID] {
+        let me = self.me
+        let others = self.membership.members.filter { $0.node != me && $0.state != .removed }.map(\.node)
+        var sharers: Set<NodeID> = []
+        for index in 0..<self.options.partitionCount {
+            let partition = PartitionID(index: index)
+            let owners = self.ring.owners(of: partition) + (self.otherRing?.owners(of: partition) ?? [])
+            if owners.contains(me) { sharers.formUnion(owners) }
+        }
+        let witnesses = others.filter { sharers.contains($0) }
+        return witnesses.isEmpty ? others : witnesses
+    }
+
+    // MARK: - Heals
+
+    /// Renews the author ID, unless the corrupt record cannot have had a dot of it.
+    ///
+    /// Such a dot may now exist only in a hint, and the context of a later write would cover it.
+    mutating func renewAuthor(before heal: HealOperation) {
+        // A write that began after the corruption was found is refused by the disk, but an earlier one may have succeeded.
+        let mayHaveDot =
+            self.authors.written.mayContain(heal.name.token)
+            || self.puts.contains { $0.stored == nil && $0.started <= heal.started && $0.name == heal.name }
+        guard mayHaveDot else { return }
+        self.renewAuthor()
+        self.authors.written.reset()
+    }
+
+    /// Notes a record of a transaction, which may have a dot that this node has sent with its lock.
+    mutating func noteAuthor(ofPrepared one: NamedRecord) {
+        guard self.authors.written.isRecording else { return }
+        // A record that cannot be decoded counts as written.
+        let context = try? Siblings.context(of: one.record)
+        if context?.counter(of: self.dots.author) != 0 { self.authors.written.insert(one.name.token) }
+    }
+
+    // MARK: - The disk
+
+    /// The disk writes in order, so the new ID is synced no later than the first record that uses it.
+    private mutating func renewAuthor() {
+        self.authors.previous = self.dots.author
+        if let standby = self.authors.standby.take() {
+            self.dots.author = standby
+        } else {
+            self.dots.author = self.storeNewAuthor()
+        }
+        self.authors.isUndecided = false
+        self.authors.mustPublish = true
+    }
+
+    private mutating func storeNewAuthor() -> NodeID {
+        let author = self.authors.draw(for: self.me)
+        self.authors.unsyncedCount += 1
+        self.store(author: author, as: .author)
+        return author
+    }
+
+    private mutating func store(author: NodeID, as work: DiskWork) {
+        let tag = self.diskTag(work)
+        self.store(.keep(tag, document: .author, ByteBuffer(integer: author.rawValue)))
+    }
+
+    mutating func onAuthorStored() {
+        self.authors.unsyncedCount -= 1
+        self.continueAuthor()
+    }
+}

@@ -1,0 +1,72 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMessages
+import GyreStorage
+
+/// Limits the growth of a long context by delegating its writes to an owner whose author ID it already has.
+extension Node {
+    /// `gyre status` warns for this long after a write to a key whose context has reached half of the limit.
+    private static let longContextWarningSpan = TimeSpan.seconds(600)
+
+    /// Whether another owner could coordinate the write instead of this node.
+    func mayDelegate(_ write: WriteRequest, _ admission: Admission) -> Bool {
+        guard !self.authors.isTakingBack, admission.replicas.owners.count > 1, admission.replicas.lists == nil else {
+            return false
+        }
+        switch admission.target {
+        case .lock, .setQueue: return true
+        // Without ballots, pipelined `SET`s stay in order only because they have the same coordinator.
+        case .client: return admission.proposal != nil || !write.isPlainSet
+        case .peer, .clear, .region, .survey, .verification, .nobody: return false
+        }
+    }
+
+    /// Whether a peer answers promptly, and could write without adding an entry to `context`.
+    func isPreferredCoordinator(_ node: NodeID, for context: VersionVector) -> Bool {
+        guard let author = self.membership.record(of: node)?.author else { return false }
+        return context.counter(of: author) > 0 && self.isPrompt(node) && !self.peers.quiet.contains(node)
+    }
+
+    /// Continues a put that the local disk has refused because it would have extended `context`.
+    mutating func delegate(_ put: PutOperation, context: VersionVector) {
+        var owners = Array(put.replicas.owners)
+        // At an owner that has not granted its lock, the write could wait for a transaction that waits for that lock.
+        if case .lock(let tag) = put.target, let index = self.locks.index(of: tag) {
+            owners = Array(self.locks[index].owners)
+        }
+        let owner = self.coordinators(among: put.replicas, for: put.target, besides: nil).first {
+            owners.contains($0) && self.isPreferredCoordinator($0, for: context)
+        }
+        guard let owner, put.followers.isEmpty else {
+            for target in [put.target] + put.followers { self.takeBack(put.request, target, deadline: put.deadline) }
+            return
+        }
+        self.forward(
+            put.request, put.target, replicas: put.replicas, needed: UInt8(put.machine.needed), deadline: put.deadline,
+            delegate: owner)
+    }
+
+    /// Coordinates a write that no preferred owner has accepted.
+    mutating func takeBack(_ request: ClientRequest, _ target: ReplyTarget, deadline: Instant) {
+        self.authors.isTakingBack = true
+        self.onRequest(request, target, timeout: deadline.since(self.now.instant))
+        self.authors.isTakingBack = false
+    }
+
+    /// Notes the context of a key that this node writes.
+    mutating func noteLength(of context: VersionVector) {
+        let entries = context.entries.count
+        guard entries >= VersionVector.actorsMax / 2,
+            entries >= self.authors.longContext.entries || self.now.instant >= self.authors.longContext.until
+        else { return }
+        self.authors.longContext = (entries, self.now.instant.advanced(by: Self.longContextWarningSpan))
+    }
+
+    /// What `gyre status` is told about long contexts.
+    var longContextCounters: [StatusReport.Counter] {
+        guard self.now.instant < self.authors.longContext.until else { return [] }
+        let entries = UInt64(self.authors.longContext.entries)
+        return [StatusReport.Counter(name: StatusReport.longContextEntries, value: entries)]
+    }
+}

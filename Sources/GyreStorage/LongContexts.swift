@@ -1,0 +1,26 @@
+import GyreBase
+package import GyreCausality
+package import NIOCore
+
+extension RecordRules {
+    /// From this number of entries, a key prefers coordinators whose author ID is already in its context.
+    private static let longContextEntries = 64
+
+    /// The context of an encoded record, if it is long.
+    package static func longContext(of record: ByteBuffer) -> VersionVector? {
+        // Most records are too short to be decoded here. A malformed one is reported by the write itself.
+        guard record.readableBytes > Self.longContextEntries * MemoryLayout<NodeID>.size,
+            let context = try? Siblings.context(of: record)
+        else { return nil }
+        return context.entries.count >= Self.longContextEntries ? context : nil
+    }
+
+    /// Refuses a put that may be delegated, and would add an entry to a long context.
+    static func refusal(toExtend held: HeldRecord, by update: Update) -> StorageRefusal? {
+        guard case .held(let record) = held, let context = self.longContext(of: record.body),
+            case .put(let version, _, _, _, _, _, _, _, _, mayDelegate: true) = update,
+            context.counter(of: version.dot.node) == 0
+        else { return nil }
+        return .longContext(context)
+    }
+}

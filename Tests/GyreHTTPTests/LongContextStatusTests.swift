@@ -1,0 +1,20 @@
+import GyreBase
+import GyreClient
+import GyreMembership
+import GyreMessages
+import GyreReports
+import Testing
+
+@Suite("The status of a cluster with a long vector clock")
+struct LongContextStatusTests {
+    @Test func namesTheLengthAndTheLimit() {
+        let record = MemberRecord(
+            node: NodeID(rawValue: 2), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
+        let report = StatusReport(
+            me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
+            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 1, diskBytes: 0,
+            counters: [StatusReport.Counter(name: StatusReport.longContextEntries, value: 600)])
+        let problems = StatusSummary(ClusterStatus(reports: [report])).problems
+        #expect(problems.contains { $0.contains("has 600 entries, and writes fail beyond 1024") })
+    }
+}
