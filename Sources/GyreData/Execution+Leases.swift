@@ -12,6 +12,7 @@ extension Execution {
         } else if case .atomic(let id) = self.way {
             self.executor.store.release(id)
         }
+        self.interruptStalledRead(at: now)
     }
 
     /// The node itself refuses the write of a lock that has run out.

@@ -4,6 +4,25 @@ package import GyreMessages
 
 /// Keys that work has not declared. They are read without locks, and are locked and compared before the commit.
 extension Execution {
+    /// A read of undeclared keys by paused work that holds locks.
+    final class PendingRead {
+        fileprivate let names: [ObjectName]
+        fileprivate let beganAt: Instant
+        fileprivate let giveUp: () -> Void
+
+        fileprivate init(_ names: [ObjectName], beganAt: Instant, giveUp: @escaping () -> Void) {
+            self.names = names
+            self.beganAt = beganAt
+            self.giveUp = giveUp
+        }
+    }
+
+    /// How long a `PendingRead` of strict keys may make no progress.
+    private static let stalledReadTimeout = TimeSpan.milliseconds(500)
+
+    /// Whether it locks its keys, so that other work may be waiting for it to end.
+    package var holdsLocks: Bool { self.way != .unlocked }
+
     /// Reads undeclared keys for paused work. After a failure the work abandons the execution, which may then begin
     /// again.
     package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
@@ -29,10 +48,25 @@ extension Execution {
             // ask more.
             if self.extensions <= 2 { reads = .one }
         }
+        let read = PendingRead(names, beganAt: self.executor.store.instant) { interrupt(.again) }
+        self.pendingRead = read
         self.fetch(names, reads: reads) { result in
+            guard self.pendingRead === read else { return }
+            self.pendingRead = nil
             if case .failure(let failure) = result, failure.isRetryableConflict { return interrupt(.again) }
             then(result)
         }
+    }
+
+    /// Makes work whose read has stalled release its locks and its script process, and run again with the keys declared.
+    ///
+    /// Such a read never queues for a lock, but it can wait for a `SET` or for the load of a large collection that does.
+    func interruptStalledRead(at now: Instant) {
+        guard let read = self.pendingRead, now.since(max(read.beganAt, self.forwardAt)) >= Self.stalledReadTimeout,
+            read.names.contains(where: { self.executor.store.usesBallots(in: $0.bucket) })
+        else { return }
+        self.pendingRead = nil
+        read.giveUp()
     }
 
     /// Whether paused work may assume that an undeclared key is absent, without calling `read`.

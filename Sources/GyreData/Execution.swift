@@ -57,6 +57,8 @@ package final class Execution {
     /// How many of them have run.
     private var applied = 0
     var interruption: Interruption?
+    /// The read itself keeps this alive.
+    weak var pendingRead: PendingRead?
     /// The leases that were granted, by the place of their key in `names`.
     var locks: [(place: Int, id: RequestID)] = []
     private var reservation: Reservation
@@ -209,7 +211,8 @@ package final class Execution {
         let takesLock = self.sender?.takesLock ?? !self.mode.contains(.readOnly)
         let lock = takesLock ? self.executor.nextID() : nil
         var get = GetRequest(name: self.names[place], headOnly: self.mode.contains(.headOnly), lock: lock)
-        get.waitsForLock = waits
+        // The read of a strict key may need its lock. Waiting for it is safe without other locks.
+        get.waitsForLock = waits || self.way == .unlocked && self.executor.store.usesBallots(in: get.name.bucket)
         if let lock, get.headOnly, self.executor.store.usesBallots(in: get.name.bucket) {
             return self.executor.cache.readBareHead(get) { result in
                 guard case .success(let key) = result, key.kind == .hash else {

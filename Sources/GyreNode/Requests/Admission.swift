@@ -103,8 +103,10 @@ extension Node {
         guard route.mayCoordinate,
             let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
         else {
-            // Another node would answer as it answers a client.
-            if case .get(let get) = request, get.isRaw { return self.getUnderLock(get, target, deadline: deadline) }
+            // Another node would answer as it answers a client, and would wait for the lock of a strict key.
+            if case .get(let get) = request, get.isRaw || route.isStrict && !get.waitsForLock {
+                return self.getUnderLock(get, target, deadline: deadline)
+            }
             return self.forward(
                 request, target, replicas: replicas, needed: UInt8(route.needed.most), deadline: deadline)
         }

@@ -99,7 +99,7 @@ extension NodeShell {
         let world = World(self, execution, then)
         let kill = ScriptProcesses.Kill()
         let processes = self.scriptProcesses
-        processes.submit(for: sequence.user, kill: kill) { process in
+        processes.submit(for: sequence.user, holdsLocks: execution.holdsLocks, kill: kill) { process in
             let beganAt = NIODeadline.now()
             while let session = sequence.next() {
                 processes.setSession(session, ofJobWith: kill)

@@ -8,6 +8,9 @@ import Synchronization
 /// The script processes of a node, and the threads that talk to them.
 ///
 /// One more script may run than one user may run, so that no user keeps the others waiting. Sendable: a lock around all that changes.
+///
+/// A read-only script may wait for a lock, whose holder may be waiting for a process. One further process is therefore
+/// reserved for scripts that hold locks.
 final class ScriptProcesses: Sendable {
     /// Asks a script that runs to stop.
     final class Kill: Sendable {
@@ -27,12 +30,15 @@ final class ScriptProcesses: Sendable {
     private struct Job {
         let number: UInt64
         let user: UserName?
+        let holdsLocks: Bool
         let kill: Kill?
         let work: @Sendable (ScriptProcess) -> Void
     }
 
     private struct RunningJob {
         let job: Job
+        let process: ScriptProcess
+        let usesReserve: Bool
         /// When the job, or its current script, started.
         var since = NIODeadline.now()
         var session: ScriptSession?
@@ -40,8 +46,19 @@ final class ScriptProcesses: Sendable {
 
     /// The jobs of one user.
     private struct Line {
+        /// How many are running, apart from one in the reserved process.
         var running = 0
-        var waiting = CircularBuffer<Job>()
+        /// How many of those hold locks.
+        var runningWithLocks = 0
+        var waitingWithLocks = CircularBuffer<Job>()
+        var waitingWithoutLocks = CircularBuffer<Job>()
+
+        /// The job that has waited longest.
+        var oldest: Job? {
+            guard let withLocks = self.waitingWithLocks.first else { return self.waitingWithoutLocks.first }
+            guard let withoutLocks = self.waitingWithoutLocks.first else { return withLocks }
+            return withLocks.number < withoutLocks.number ? withLocks : withoutLocks
+        }
     }
 
     private struct State {
@@ -49,7 +66,20 @@ final class ScriptProcesses: Sendable {
         var running: [RunningJob] = []
         /// The one that was used last is the last.
         var idle: [ScriptProcess] = []
-        var (threads, jobs) = (0, UInt64(0))
+        var jobs: UInt64 = 0
+        var isReserveInUse = false
+
+        /// Records that a job starts, with a `change` of 1, or ends, with -1.
+        mutating func count(_ running: RunningJob, change: Int) {
+            let user = running.job.user
+            if running.usesReserve {
+                self.isReserveInUse = change > 0
+            } else {
+                self.lines[user]?.running += change
+                if running.job.holdsLocks { self.lines[user]?.runningWithLocks += change }
+            }
+            if let line = self.lines[user], line.running == 0, line.oldest == nil { self.lines[user] = nil }
+        }
     }
 
     /// How many scripts of one user run at a time.
@@ -60,35 +90,32 @@ final class ScriptProcesses: Sendable {
     /// `memory` is the setting `--memory`.
     init(processors: Int = System.coreCount, memory: Int) {
         self.most = max(2, min(processors, memory / Self.processBytes))
-        self.pool = NIOThreadPool(numberOfThreads: self.most + 1)
+        self.pool = NIOThreadPool(numberOfThreads: self.most + 2)
         self.pool.start()
     }
 
     deinit { self.pool.shutdownGracefully { _ in } }
 
     /// Calls `work` on another thread, with a process that nobody else uses meanwhile.
-    func submit(for user: UserName?, kill: Kill? = nil, _ work: @escaping @Sendable (ScriptProcess) -> Void) {
-        let needsThread = self.state.withLock { state in
+    func submit(
+        for user: UserName?, holdsLocks: Bool = false, kill: Kill? = nil,
+        _ work: @escaping @Sendable (ScriptProcess) -> Void
+    ) {
+        let started = self.state.withLock { state in
             state.jobs += 1
-            state.lines[user, default: Line()].waiting.append(
-                Job(number: state.jobs, user: user, kill: kill, work: work))
-            let count = state.lines[user].map { $0.running + $0.waiting.count } ?? 0
-            guard count <= self.most, state.threads <= self.most else { return false }
-            state.threads += 1
-            return true
-        }
-        guard needsThread else { return }
-        self.pool.submit { _ in
-            var turn = self.next(after: nil)
-            while let (job, process) = turn {
-                job.work(process)
-                turn = self.next(after: (job, process))
+            let job = Job(number: state.jobs, user: user, holdsLocks: holdsLocks, kill: kill, work: work)
+            if holdsLocks {
+                state.lines[user, default: Line()].waitingWithLocks.append(job)
+            } else {
+                state.lines[user, default: Line()].waitingWithoutLocks.append(job)
             }
+            return self.startJobs(in: &state)
         }
+        for running in started { self.runOnThread(running) }
     }
 
     /// Whether a job is waiting for a process.
-    var hasWaitingJobs: Bool { self.state.withLock { $0.lines.values.contains { !$0.waiting.isEmpty } } }
+    var hasWaitingJobs: Bool { self.state.withLock { $0.lines.values.contains { $0.oldest != nil } } }
 
     /// Records which script a running job starts now, or nil after its last. The time for `SCRIPT KILL` starts again.
     func setSession(_ session: ScriptSession?, ofJobWith kill: Kill) {
@@ -118,28 +145,61 @@ final class ScriptProcesses: Sendable {
         return !kills.isEmpty
     }
 
-    /// The oldest job of the users with the fewest scripts running; nil where the thread has nothing more to do.
-    private func next(after last: (job: Job, process: ScriptProcess)?) -> (Job, ScriptProcess)? {
-        self.state.withLock { state in
-            if let (job, process) = last {
-                state.idle.append(process)
-                state.running.removeAll { $0.job.number == job.number }
-                state.lines[job.user]?.running -= 1
-                if state.lines[job.user].map({ $0.running + $0.waiting.count }) == 0 { state.lines[job.user] = nil }
+    /// Runs a job, and then those that take its place.
+    private func runOnThread(_ first: RunningJob) {
+        self.pool.submit { _ in
+            var next: RunningJob? = first
+            while let running = next {
+                running.job.work(running.process)
+                let started = self.finish(running)
+                next = started.first
+                for other in started.dropFirst() { self.runOnThread(other) }
             }
-            let firsts = state.lines.values.lazy.filter { $0.running < self.most }.compactMap { line in
-                line.waiting.first.map { (running: line.running, job: $0) }
-            }
-            guard let job = firsts.min(by: { ($0.running, $0.job.number) < ($1.running, $1.job.number) })?.job else {
-                state.threads -= 1
-                return nil
-            }
-            state.lines[job.user]?.waiting.removeFirst()
-            state.lines[job.user]?.running += 1
-            state.running.append(RunningJob(job: job))
-            let isFull = state.idle.count + state.running.count > self.most + Self.spareCount
-            let place = state.idle.lastIndex { $0.user == job.user } ?? (isFull ? 0 : nil)
-            return (job, place.map { state.idle.remove(at: $0) } ?? ScriptProcess())
         }
+    }
+
+    /// Frees the process of a job, and returns the jobs that start as a result.
+    private func finish(_ running: RunningJob) -> [RunningJob] {
+        self.state.withLock { state in
+            state.idle.append(running.process)
+            state.running.removeAll { $0.job.number == running.job.number }
+            state.count(running, change: -1)
+            return self.startJobs(in: &state)
+        }
+    }
+
+    /// Assigns a process to every job that may start. The caller must run these jobs.
+    private func startJobs(in state: inout State) -> [RunningJob] {
+        var started: [RunningJob] = []
+        while let (job, usesReserve) = self.nextJob(in: state) {
+            if job.holdsLocks {
+                state.lines[job.user]?.waitingWithLocks.removeFirst()
+            } else {
+                state.lines[job.user]?.waitingWithoutLocks.removeFirst()
+            }
+            let isFull = state.idle.count + state.running.count >= self.most + Self.spareCount
+            let place = state.idle.lastIndex { $0.user == job.user } ?? (isFull ? 0 : nil)
+            let process = place.map { state.idle.remove(at: $0) } ?? ScriptProcess()
+            let running = RunningJob(job: job, process: process, usesReserve: usesReserve)
+            state.running.append(running)
+            state.count(running, change: 1)
+            started.append(running)
+        }
+        return started
+    }
+
+    /// The oldest job of the users with the fewest scripts running, or else the oldest that needs the reserved process.
+    private func nextJob(in state: State) -> (job: Job, usesReserve: Bool)? {
+        if state.running.count - (state.isReserveInUse ? 1 : 0) <= self.most {
+            let firsts = state.lines.values.lazy.filter { $0.running < self.most }.compactMap { line in
+                line.oldest.map { (running: line.running, job: $0) }
+            }
+            let first = firsts.min { ($0.running, $0.job.number) < ($1.running, $1.job.number) }
+            if let first { return (first.job, false) }
+        }
+        guard !state.isReserveInUse else { return nil }
+        // A running script that holds locks ends without the help of another, so its user does not need the reserve.
+        let blocked = state.lines.values.lazy.filter { $0.runningWithLocks == 0 }.compactMap(\.waitingWithLocks.first)
+        return blocked.min { $0.number < $1.number }.map { ($0, true) }
     }
 }

@@ -6,6 +6,7 @@ import random
 import signal
 from pathlib import Path
 
+import pytest
 from harness import Error, is_error, served, together, until
 
 STOPPED = "ERR the script exceeded its time or memory limit"
@@ -262,6 +263,37 @@ def test_one_user_cannot_delay_the_scripts_of_another(cluster):
     assert clients[0]("EVAL", "return 2", 0) == 2
     assert set(processes(node)) == running, "it has waited for a script of the other user"
     assert all(is_error(client.reply(), STOPPED) for client in clients[1:])
+
+
+def test_read_only_scripts_cannot_delay_a_script_that_holds_locks(cluster):
+    (node,) = cluster(1, memory="64MiB")
+    readers = [node.client() for _ in range(2)]
+    writer = node.client()
+    assert served(lambda: writer("INCR", "n")) == 1
+    # These occupy both processes until the writer has run. A listing shows the keys that exist now.
+    for reader in readers:
+        reader.send([["EVAL_RO", "while #redis.call('keys', 'done') == 0 do end return 1", 0]])
+    until(lambda: len(processes(node)) == 2, "two scripts run")
+    assert writer("EVAL", "return redis.call('incr', KEYS[1])", 1, "done") == 1
+    assert [reader.reply() for reader in readers] == [1, 1]
+
+
+@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.long)])
+def test_readers_and_writers_of_undeclared_keys_do_not_deadlock(cluster, size):
+    nodes = cluster(size, memory="64MiB", strict_redis="on")
+    assert served(lambda: nodes[0].client()("MSET", "a", 0, "b", 0)) == "OK"
+    write = "return {redis.call('incr', 'a'), redis.call('incr', 'b')}"
+    read = ("EVAL_RO", "return {redis.call('get', 'a'), redis.call('get', 'b')}", 0)
+    commands = [read, read, read, ("EVAL", write, 2, "a", "b"), ("EVAL", write, 0)]
+
+    def run(number):
+        client = nodes[number % size].client()
+        for command in random.Random(number).sample(commands * 20, 100):
+            reply = client(*command)
+            assert isinstance(reply, list) and reply[0] == reply[1], reply
+
+    together(*(lambda number=number: run(number) for number in range(4 * size)))
+    assert nodes[0].client()("GET", "a") == str(4 * size * 40)
 
 
 def test_functions_are_sandboxed_and_durable(nodes):
