@@ -99,6 +99,8 @@ package final class RedisService {
     package var isAmidWrites: Bool { self.outliving > 0 || self.executor.isAmidCommit }
     /// How many clients wait in commands such as `BLPOP`.
     package var blockedCount: Int { self.blocked.count }
+    /// The connected client with this `CLIENT ID`.
+    package func client(numbered number: UInt64) -> Client? { self.clients[number]?.client }
     /// The lines of `INFO clients` about the keys that those clients wait for.
     package var blockedKeyStats: [String] { self.blocked.keyStats }
     /// What `CONFIG GET notify-keyspace-events` shows.

@@ -26,10 +26,21 @@ struct SetQueues {
     var names: [UInt64: ObjectName] = [:]
     var lastNumber: UInt64 = 0
     /// The `SET`s in all queues. They count as operations in flight.
-    var count = 0
+    private(set) var count = 0
+    /// How many of them have each ID. Only a repeated request has to search its queue.
+    private var countsByID: [RequestID: Int] = [:]
     /// How many puts hold the local lock of their key, and by their tags the reads that wait for them.
     var lockingCount = 0
     var waitingReads: [UInt64: [StorageRequest]] = [:]
+
+    func contains(_ id: RequestID) -> Bool { self.countsByID[id] != nil }
+
+    /// Records that a `SET` enters a queue, with a `change` of 1, or leaves it, with -1.
+    mutating func count(_ set: QueuedSet, change: Int) {
+        self.count += change
+        let count = self.countsByID[set.write.id, default: 0] + change
+        self.countsByID[set.write.id] = count > 0 ? count : nil
+    }
 
     /// Adds a `SET` at the end of its key's queue. One that was rejected on the short path goes to the front.
     mutating func add(_ set: QueuedSet, wasRejected: Bool = false) {
@@ -39,7 +50,7 @@ struct SetQueues {
             self.queues[name] = SetQueue(number: self.lastNumber)
             self.names[self.lastNumber] = name
         }
-        self.count += 1
+        self.count(set, change: 1)
         if wasRejected {
             self.queues[name]?.waiting.insert(set, at: 0)
             self.queues[name]?.needsLock = true
@@ -50,6 +61,7 @@ struct SetQueues {
 
     func checkInvariants() throws(InvariantViolation) {
         try requireTotal("queues of SETs", self.names.count, recounted: self.queues.count)
+        try require(self.countsByID.count <= self.count, "the ID of a SET outlives its place in the queue")
         guard self.queues.count <= InvariantViolation.scanMax else { return }
         let total = self.queues.values.reduce(0) { $0 + $1.waiting.count + $1.batch.count }
         try requireTotal("queued SETs", self.count, recounted: total)
@@ -78,14 +90,16 @@ extension Node {
         }
         let set = QueuedSet(write: write, target: route.target, began: self.now.instant, deadline: route.deadline)
         // A client that asks again must not have its write done twice.
-        if write.id.client != self.requestLog.exempt, let queue = self.ballots.sets.queues[name] {
+        if write.id.client != self.requestLog.exempt, self.ballots.sets.contains(write.id),
+            let queue = self.ballots.sets.queues[name]
+        {
             if queue.batch.contains(where: { $0.write.id == write.id }) {
-                self.ballots.sets.count += 1
+                self.ballots.sets.count(set, change: 1)
                 self.ballots.sets.queues[name]?.batch.insert(set, at: 0)
                 return
             }
             if let place = queue.waiting.firstIndex(where: { $0.write.id == write.id }) {
-                self.ballots.sets.count += 1
+                self.ballots.sets.count(set, change: 1)
                 self.ballots.sets.queues[name]?.waiting.insert(set, at: place)
                 return
             }
@@ -104,7 +118,7 @@ extension Node {
             now >= set.deadline || afterFailure && now.since(set.began) >= Self.slowFailure
         }
         for set in queue.waiting where isLate(set) {
-            self.ballots.sets.count -= 1
+            self.ballots.sets.count(set, change: -1)
             self.counters.unavailable += 1
             self.answer(set.target, .failed(.unavailable(needed: UInt8(self.quorum.majority), got: 0)))
         }
@@ -128,7 +142,7 @@ extension Node {
         }
         self.ballots.sets.queues[name]?.batch = []
         self.ballots.sets.queues[name]?.needsLock = false
-        self.ballots.sets.count -= queue.batch.count
+        for set in queue.batch { self.ballots.sets.count(set, change: -1) }
         let failure = Failure.of(response)
         let mayHaveEffect = failure?.mayHaveEffect ?? true
         var previous: RequestID?

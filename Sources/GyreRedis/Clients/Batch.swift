@@ -160,7 +160,7 @@ final class Batch: Work {
         let now = self.service.host.instant
         if self.beganAt == nil {
             if let refusal = self.calls.refusal { return self.abandon(refusal) }
-            if self.watch?.isChanged(transaction.keys) ?? false {
+            if self.watch?.isChanged(in: transaction) ?? false {
                 self.refusal = .nullArray
                 return .done
             }

@@ -51,12 +51,14 @@ final class Watch {
         }
     }
 
-    /// Whether one of the watched keys, which are all among `keys`, is not known to be as it was.
-    func isChanged(_ keys: [KeyState]) -> Bool {
-        self.isBroken || self.doubts > 0
-            || keys.contains {
-                self.names.contains($0.name) && self.versions[$0.name].map($0.isChanged(since:)) ?? true
-            }
+    /// Whether one of the watched keys, which are all in the transaction, is not known to be as it was.
+    func isChanged(in transaction: borrowing Transaction) -> Bool {
+        if self.isBroken || self.doubts > 0 { return true }
+        for name in self.names {
+            guard let key = transaction.key(named: name), let version = self.versions[name] else { return true }
+            if key.isChanged(since: version) { return true }
+        }
+        return false
     }
 }
 

@@ -25,9 +25,11 @@ final class Broadcasts {
     private static let waitingBytesMax = 8 << 20
 
     private unowned let service: RedisService
-    private var listeners: [ByteBuffer: [Tracker]] = [:]
+    private var listeners: [ByteBuffer: OrderedObjectSet<Tracker>] = [:]
     /// The different lengths of the prefixes, ascending.
     private var lengths: [Int] = []
+    /// How many prefixes have each length.
+    private var prefixCounts: [Int: Int] = [:]
     /// The nodes that have reported each waiting change.
     private var reporters: [Change: [NodeID]] = [:]
     private var deadlines = CircularBuffer<Deadline>()
@@ -45,17 +47,31 @@ final class Broadcasts {
     }
 
     func add(_ listener: Tracker, prefixes: [ByteBuffer]) {
-        for prefix in prefixes { self.listeners[prefix, default: []].append(listener) }
-        self.lengths = Set(self.lengths + prefixes.map(\.readableBytes)).sorted()
+        for prefix in prefixes {
+            if self.listeners[prefix] == nil { self.count(prefix, change: 1) }
+            self.listeners[prefix, default: OrderedObjectSet()].append(listener)
+        }
+        self.updateLengths()
     }
 
     func remove(_ listener: Tracker) {
-        guard !listener.prefixes.isEmpty else { return }
         for prefix in listener.prefixes {
-            self.listeners[prefix]?.removeAll { $0 === listener }
-            if self.listeners[prefix]?.isEmpty == true { self.listeners[prefix] = nil }
+            self.listeners[prefix]?.remove(listener)
+            guard self.listeners[prefix]?.isEmpty == true else { continue }
+            self.listeners[prefix] = nil
+            self.count(prefix, change: -1)
         }
-        self.lengths = Set(self.listeners.keys.map(\.readableBytes)).sorted()
+        self.updateLengths()
+    }
+
+    private func count(_ prefix: ByteBuffer, change: Int) {
+        let count = self.prefixCounts[prefix.readableBytes, default: 0] + change
+        self.prefixCounts[prefix.readableBytes] = count > 0 ? count : nil
+    }
+
+    /// Prefixes have been either added or removed, so an equal number of lengths means that none has changed.
+    private func updateLengths() {
+        if self.lengths.count != self.prefixCounts.count { self.lengths = self.prefixCounts.keys.sorted() }
     }
 
     func onStored(_ name: ObjectName, digest: UInt64, at node: NodeID) {
@@ -95,7 +111,7 @@ final class Broadcasts {
 
     private func announce(_ change: Change) {
         for prefix in self.prefixes(of: change.name) {
-            for listener in self.listeners[prefix] ?? [] {
+            for listener in self.listeners[prefix] ?? OrderedObjectSet() {
                 listener.broadcast(change.name, prefixLength: prefix.readableBytes, isWrite: change.digest != nil)
             }
         }

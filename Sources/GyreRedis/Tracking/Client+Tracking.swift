@@ -61,7 +61,7 @@ extension Client {
 
     private func redirectTarget(_ number: UInt64?) throws(ReplyError) -> Client? {
         guard let number else { return nil }
-        guard let target = self.service.clients[number]?.client else {
+        guard let target = self.service.client(numbered: number) else {
             throw ReplyError("ERR The client ID you want redirect to does not exist")
         }
         guard target.user.name == self.user.name || self.user.rights()?.isAdmin ?? true else {

@@ -8,19 +8,6 @@ import NIOCore
 /// An invalidation waits for the replies that were outstanding when it arose, so it never overtakes the value that it
 /// invalidates.
 final class Tracker {
-    private struct Invalidation {
-        /// Nil for all keys.
-        let name: ObjectName?
-        /// In `BCAST` mode, the length of the prefix. The keys of one prefix share a message.
-        var prefixLength: Int?
-        /// Whether a write has caused it, which `NOLOOP` may find to be the client's own.
-        var isWrite = false
-        /// The number of the last command whose reply must be sent first.
-        var barrier: UInt32?
-
-        var bytes: Int { (self.name?.key.readableBytes ?? 0) + Reservation.itemBytes }
-    }
-
     /// Waiting invalidations of more bytes are replaced by one of all keys.
     private static let queueBytesMax = 4 << 20
     /// The most keys in one message.
@@ -49,7 +36,7 @@ final class Tracker {
     private(set) var interruptions = 0
     /// The user under whose rights it has cached keys.
     private var user: User
-    private var queue = CircularBuffer<Invalidation>()
+    private var queue = InvalidationQueue()
     private var queued: Reservation
     private var isSendScheduled = false
     /// The number of the last unanswered command that may return a value which is already invalidated.
@@ -100,15 +87,15 @@ final class Tracker {
         self.service.tracking.table.remove(self, from: name)
         // An invalidation that waits for the reply to an earlier read is still needed.
         guard isBroadcast || self.lastRead == nil else { return self.invalidateUnlessQueued(name) }
-        if let index = self.queue.firstIndex(where: { $0.isWrite && $0.name == name }) {
-            self.queued.bytes -= self.queue.remove(at: index).bytes
+        if let withdrawn = self.queue.withdrawWrite(of: name) {
+            self.queued.bytes -= withdrawn.bytes
         } else if isBroadcast, self.ownWrites.count < Self.ownWritesMax {
             self.ownWrites[name.copied] = self.service.host.instant.advanced(by: Self.ownWriteSpan)
         }
     }
 
     private func invalidateUnlessQueued(_ name: ObjectName) {
-        if !self.queue.contains(where: { $0.name == name }) { self.invalidate(name) }
+        if !self.queue.contains(name) { self.invalidate(name) }
     }
 
     // MARK: - Invalidating
@@ -147,7 +134,7 @@ final class Tracker {
     private func dropQueue() {
         self.interruptions += 1
         self.ownWrites = [:]
-        self.queue.removeAll()
+        self.queue = InvalidationQueue()
         self.queued.bytes = 0
     }
 
@@ -170,7 +157,8 @@ final class Tracker {
         if self.isAnswered(self.lastRead) { self.lastRead = nil }
         var due: [Invalidation] = []
         while let first = self.queue.first, self.isAnswered(first.barrier) {
-            due.append(self.queue.removeFirst())
+            self.queue.removeFirst()
+            due.append(first)
             self.queued.bytes -= first.bytes
         }
         self.send(due)

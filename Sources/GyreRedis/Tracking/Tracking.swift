@@ -15,7 +15,6 @@ final class Tracking {
 
     /// A `CLIENT TRACKING ON` that waits for the first reports of the peers.
     private struct Start {
-        let tracker: Tracker
         let deadline: Instant
         let done: () -> Void
     }
@@ -33,10 +32,12 @@ final class Tracking {
     private unowned let service: RedisService
     let table: TrackingTable
     let broadcasts: Broadcasts
-    private(set) var trackers: [Tracker] = []
+    private(set) var trackers = OrderedObjectSet<Tracker>()
     /// How often everything was invalidated.
     private(set) var resets: UInt64 = 0
-    private var starts: [Start] = []
+    /// The trackers that have an entry in `starts`.
+    private var starting = OrderedObjectSet<Tracker>()
+    private var starts: [ObjectIdentifier: Start] = [:]
     private var isSubscribed = false
     private var streams = ReportStreams()
     private var recent = RecentChanges()
@@ -62,7 +63,9 @@ final class Tracking {
     func add(_ tracker: Tracker, done: @escaping () -> Void) {
         let host = self.service.host
         self.trackers.append(tracker)
-        self.starts.append(Start(tracker: tracker, deadline: host.instant.advanced(by: Self.startWaitMax), done: done))
+        self.starting.append(tracker)
+        let deadline = host.instant.advanced(by: Self.startWaitMax)
+        self.starts[ObjectIdentifier(tracker)] = Start(deadline: deadline, done: done)
         if !self.isSubscribed {
             self.isSubscribed = true
             self.routingStamp = host.routingStamp
@@ -75,8 +78,8 @@ final class Tracking {
 
     func remove(_ tracker: Tracker) {
         tracker.end()
-        self.trackers.removeAll { $0 === tracker }
-        self.starts.removeAll { $0.tracker === tracker }
+        self.trackers.remove(tracker)
+        self.removeStart(of: tracker)
         self.broadcasts.remove(tracker)
         self.removeKeys(of: tracker)
     }
@@ -87,13 +90,20 @@ final class Tracking {
         if !tracker.keys.isEmpty { self.service.host.goOnLater { self.removeKeys(of: tracker) } }
     }
 
+    private func removeStart(of tracker: Tracker) {
+        self.starting.remove(tracker)
+        self.starts[ObjectIdentifier(tracker)] = nil
+    }
+
     private func finishStarts() {
         guard !self.starts.isEmpty else { return }
         let isReady = !self.hasSilentPeer
         let now = self.service.host.instant
-        while let start = self.starts.first, isReady || start.deadline <= now {
-            self.starts.removeFirst()
-            start.tracker.isActive = true
+        while let tracker = self.starting.first, let start = self.starts[ObjectIdentifier(tracker)],
+            isReady || start.deadline <= now
+        {
+            self.removeStart(of: tracker)
+            tracker.isActive = true
             start.done()
         }
     }

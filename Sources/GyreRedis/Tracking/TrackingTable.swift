@@ -11,7 +11,7 @@ final class TrackingTable {
         /// What all of its readers have read.
         let version: KeyVersion
         let serial: UInt64
-        var readers: [Tracker] = []
+        var readers = OrderedObjectSet<Tracker>()
     }
 
     private struct Arrival {
@@ -72,8 +72,8 @@ final class TrackingTable {
     private static func bytes(of name: ObjectName) -> Int { name.key.readableBytes + 4 * Reservation.itemBytes }
 
     /// Removes a key, and returns its readers.
-    func remove(_ name: ObjectName) -> [Tracker] {
-        guard let entry = self.entries.removeValue(forKey: name) else { return [] }
+    func remove(_ name: ObjectName) -> OrderedObjectSet<Tracker> {
+        guard let entry = self.entries.removeValue(forKey: name) else { return OrderedObjectSet() }
         self.expiries.remove(name)
         for reader in entry.readers { reader.keys.remove(name) }
         self.itemCount -= entry.readers.count
@@ -83,7 +83,7 @@ final class TrackingTable {
 
     func remove(_ reader: Tracker, from name: ObjectName) {
         guard reader.keys.remove(name) != nil else { return }
-        self.entries[name]?.readers.removeAll { $0 === reader }
+        self.entries[name]?.readers.remove(reader)
         self.itemCount -= 1
         self.reservation.bytes -= Self.readerBytes
         if self.entries[name]?.readers.isEmpty == true { _ = self.remove(name) }

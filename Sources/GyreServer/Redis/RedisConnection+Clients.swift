@@ -10,10 +10,10 @@ extension RedisConnection {
     func reply(aboutClients arguments: Arguments) throws(ReplyError) -> Reply? {
         if arguments.keyword(1) == "INFO" { return .text(self.line) }
         try self.needAdministrator("client \(arguments.shown(1, 7).lowercased())")
+        if arguments.keyword(1) == "UNBLOCK" { return try self.unblock(arguments) }
         let all = self.shell.connections.all.compactMap {
             if case .resp(let connection) = $0 { connection } else { nil }
         }
-        if arguments.keyword(1) == "UNBLOCK" { return try Self.unblock(all, arguments) }
         guard arguments.keyword(1) == "LIST" else { return try self.kill(all, arguments) }
         let shown: [RedisConnection]
         switch (arguments.keyword(2), arguments.count) {
@@ -86,12 +86,12 @@ extension RedisConnection {
         return fields.map { "\($0)=\($1)" }.joined(separator: " ") + "\n"
     }
 
-    private static func unblock(_ all: [RedisConnection], _ arguments: Arguments) throws(ReplyError) -> Reply {
+    private func unblock(_ arguments: Arguments) throws(ReplyError) -> Reply {
         let (id, how) = (try arguments.integer(2), arguments.keyword(3) ?? "TIMEOUT")
         guard how == "TIMEOUT" || how == "ERROR" else {
             throw ReplyError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
         }
-        guard let client = all.first(where: { $0.client.state.number == id })?.client, client.isBlocked else {
+        guard let client = UInt64(exactly: id).flatMap(self.shell.redis.client(numbered:)), client.isBlocked else {
             return .integer(0)
         }
         client.unblock(with: how == "ERROR" ? .error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : .nullArray)

@@ -2,11 +2,9 @@
 
 import contextlib
 import itertools
-import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 from harness import is_error, served, until
@@ -192,8 +190,7 @@ def test_write_to_two_collections_that_do_not_fit_into_the_cache_names_the_cause
 
 
 def processor_seconds(nodes):
-    fields = [Path(f"/proc/{node.pid}/stat").read_text().rsplit(")", 1)[1].split() for node in nodes.running]
-    return sum(int(one[11]) + int(one[12]) for one in fields) / os.sysconf("SC_CLK_TCK")
+    return sum(node.processor_seconds for node in nodes.running)
 
 
 def cost_of_small_commands(nodes, client, queue):

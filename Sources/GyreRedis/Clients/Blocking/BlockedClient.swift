@@ -19,6 +19,8 @@ final class BlockedClient: Work {
     let streams: [ObjectName]
     /// When it began, in the cluster's milliseconds.
     let since: UInt64
+    /// Its position in the order in which the clients of this node have blocked.
+    let serial: UInt64
     /// Whether it has looked and found nothing.
     private(set) var hasWaited = false
     /// When its latest look began.
@@ -37,7 +39,7 @@ final class BlockedClient: Work {
     private var cancelTimer: (() -> Void)?
     private(set) var isLooking = false
     /// Whether something was reported since its last look began.
-    private var isWoken = false
+    private(set) var isWoken = false
     private var hasLeft = false
     /// What `CLIENT UNBLOCK` has it reply.
     private var dismissal: Reply?
@@ -65,6 +67,7 @@ final class BlockedClient: Work {
         (self.call, self.service, self.done) = (call, service, done)
         (self.since, self.isForever) = (service.host.clusterTime.milliseconds, seconds == 0)
         self.beganAt = service.host.instant
+        self.serial = service.blocked.nextSerial()
         // A hundred years are for ever.
         let span = TimeSpan(nanoseconds: Int64(min(seconds, 3_000_000_000) * 1_000_000_000))
         self.deadline = seconds == 0 ? nil : service.host.instant.advanced(by: span)
@@ -107,6 +110,7 @@ final class BlockedClient: Work {
     private func look() {
         self.cancelTimer.take()?()
         self.isLooking = true
+        if self.isWoken { self.service.blocked.noteRepeatedLook(of: self) }
         self.isWoken = false
         self.retryAt = nil
         self.replyBytes = 0
@@ -251,6 +255,7 @@ final class BlockedClient: Work {
         // Its first look may have trusted what another client had seen.
         let span = self.hasWaited || self.sources.count <= 1 ? Self.interval : QueueLengths.trustSpan
         let next = min(max(now, self.retryAt ?? now.advanced(by: span)), self.deadline ?? .distantFuture)
+        if !self.hasWaited { self.service.blocked.noteFirstWait(of: self) }
         self.hasWaited = true
         self.service.blocked.announce(self)
         self.cancelTimer = self.service.host.schedule(after: next.since(now)) { [weak self] in self?.look() }

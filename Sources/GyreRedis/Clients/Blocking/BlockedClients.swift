@@ -24,9 +24,10 @@ final class BlockedClients {
     private static let announcedKeysMax = 8
 
     private unowned let service: RedisService
-    private var waiting: [ObjectName: [BlockedClient]] = [:]
+    private var waiting: [ObjectName: WaitingLine] = [:]
     /// The clients that read streams. One entry may be for all of them, so all are woken.
-    private var readers: [ObjectName: [BlockedClient]] = [:]
+    private var readers: [ObjectName: WaitingLine] = [:]
+    private var lastSerial: UInt64 = 0
     /// How many clients are blocked.
     private(set) var count = 0
     let lengths: QueueLengths
@@ -47,34 +48,44 @@ final class BlockedClients {
     /// How many keys have blocked clients, and how many of them have a client that fails if the key is deleted.
     var keyStats: [String] {
         let all = Set(self.waiting.keys).union(self.readers.keys).count
-        let withGroups = self.readers.values.count { $0.contains(where: \.readsAsGroup) }
+        let withGroups = self.readers.values.count { $0.clients.contains(where: \.readsAsGroup) }
         return ["total_blocking_keys:\(all)", "total_blocking_keys_on_nokey:\(withGroups)"]
+    }
+
+    func nextSerial() -> UInt64 {
+        self.lastSerial += 1
+        return self.lastSerial
     }
 
     func add(_ client: BlockedClient) {
         self.count += 1
-        for name in client.streams where self.readers[name]?.last !== client {
-            self.readers[name, default: []].append(client)
-        }
-        for name in client.sources where self.waiting[name]?.last !== client {
-            self.waiting[name, default: []].append(client)
-        }
+        for name in client.streams { self.readers[name, default: WaitingLine()].add(client) }
+        for name in client.sources { self.waiting[name, default: WaitingLine()].add(client) }
+    }
+
+    /// A client has found nothing for the first time.
+    func noteFirstWait(of client: BlockedClient) {
+        let isAnnounceable = client.sources.count <= Self.announcedKeysMax
+        for name in client.sources { self.waiting[name]?.noteWait(of: client, isAnnounceable: isAnnounceable) }
+    }
+
+    /// A client that was woken during a look begins the next one, and must be woken again for further elements.
+    func noteRepeatedLook(of client: BlockedClient) {
+        for name in client.sources { self.waiting[name]?.noteLook(of: client) }
     }
 
     /// Removes a client, and wakes others for the elements that it has left.
     func remove(_ client: BlockedClient) {
         self.count -= 1
         for name in client.streams {
-            if let place = self.readers[name]?.firstIndex(where: { $0 === client }) {
-                self.readers[name]?.remove(at: place)
-            }
-            if self.readers[name]?.isEmpty ?? false { self.readers[name] = nil }
+            self.readers[name]?.remove(client)
+            if self.readers[name]?.clients.isEmpty ?? false { self.readers[name] = nil }
         }
         var filled: [(name: ObjectName, sinceMax: UInt64)] = []
         for name in client.sources {
             let wasAnnounced = client.sources.count <= Self.announcedKeysMax && self.announced(on: name) === client
-            self.waiting[name]?.removeAll { $0 === client }
-            if self.waiting[name]?.isEmpty ?? false { self.waiting[name] = nil }
+            self.waiting[name]?.remove(client)
+            if self.waiting[name]?.clients.isEmpty ?? false { self.waiting[name] = nil }
             let isFilled = self.lengths.length(of: name) > 0
             if wasAnnounced { self.report(name, isFilled: isFilled) }
             // The owner that has just got the report wakes the other clients when it is their turn.
@@ -94,7 +105,7 @@ final class BlockedClients {
             self.remoteWaiters.onEmpty(name)
             return .granted
         }
-        let earlier = (self.waiting[name] ?? []).lazy.prefix { $0 !== client }.filter(\.hasWaited).prefix(length).count
+        let earlier = self.waiting[name]?.waitedCount(before: client) ?? 0
         guard length > earlier else { return .refused }
         let now = self.service.host.instant
         // The reply to a timeout would claim that the key is empty.
@@ -108,8 +119,9 @@ final class BlockedClients {
 
     /// Wakes as many clients as the key is known to have elements.
     func wake(_ name: ObjectName, before client: BlockedClient? = nil, sinceMax: UInt64 = .max) {
-        let clients = (self.waiting[name] ?? []).lazy.prefix { $0 !== client && $0.since <= sinceMax }
-        for client in Array(clients.prefix(self.lengths.length(of: name))) { client.wake() }
+        let length = self.lengths.length(of: name)
+        let clients = self.waiting[name]?.selectToWake(length, before: client, sinceMax: sinceMax) ?? []
+        for client in clients { client.wake() }
     }
 
     /// A client of this node has filled these keys in one commit.
@@ -134,7 +146,7 @@ final class BlockedClients {
 
     /// Wakes the clients that read a stream, which may have been changed or deleted.
     private func wakeReaders(of name: ObjectName) {
-        for client in self.readers[name] ?? [] { client.wake() }
+        for client in self.readers[name]?.clients ?? [] { client.wake() }
     }
 
     /// These buckets were flushed, so their consumer groups are gone.
@@ -151,9 +163,7 @@ final class BlockedClients {
 
     // MARK: - Reports to other nodes
 
-    private func announced(on name: ObjectName) -> BlockedClient? {
-        self.waiting[name]?.first { $0.hasWaited && $0.sources.count <= Self.announcedKeysMax }
-    }
+    private func announced(on name: ObjectName) -> BlockedClient? { self.waiting[name]?.announced }
 
     /// A client has found nothing.
     func announce(_ client: BlockedClient) {
@@ -257,7 +267,7 @@ final class BlockedClients {
     }
 
     private func registerAgain(_ name: ObjectName, relinked node: NodeID?) {
-        let clients = (self.waiting[name] ?? []) + (self.readers[name] ?? [])
+        let clients = (self.waiting[name]?.clients ?? []) + (self.readers[name]?.clients ?? [])
         let since = self.announced(on: name)?.since ?? 0
         let watches = clients.contains { !Self.watchedKeys(of: $0).isEmpty }
         // A client that has not finished its first read registers by itself.

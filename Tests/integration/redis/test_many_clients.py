@@ -1,0 +1,73 @@
+"""The cost of a client or a key does not grow with the number of others.
+
+Each test compares the node's processor time for two jobs of the same size, so it does not depend on the machine's speed.
+"""
+
+import resource
+
+import pytest
+from harness import until
+
+
+@pytest.fixture
+def node(cluster):
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    return cluster(1)[0]
+
+
+def wait_for_info(client, line):
+    until(lambda: line in client("INFO", "clients", "stats").split(), line)
+
+
+def test_closing_tracking_clients_costs_no_more_than_their_reads(node):
+    observer = node.client()
+    keys = [f"key{number}" for number in range(20)]
+    start = node.processor_seconds
+    clients = [node.client() for _ in range(3000)]
+    for client in clients:
+        assert client.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON"], ["SUNION", *keys]])[1] == "OK"
+    wait_for_info(observer, "tracking_total_items:60000")
+    opened = node.processor_seconds
+    for client in clients:
+        client.close()
+    wait_for_info(observer, "tracking_total_items:0")
+    assert node.processor_seconds - opened < opened - start + 0.2
+
+
+def test_blocked_clients_are_served_in_order_at_a_constant_cost(node):
+    producer = node.client()
+    clients = [node.client() for _ in range(3000)]
+
+    def cost(group_size):
+        seconds = 0
+        for first in range(0, len(clients), group_size):
+            group = clients[first : first + group_size]
+            for client in group:
+                client.send([["PING"], ["BLPOP", "jobs", "a", "b", "c", "d", "e", 0]])
+                assert client.reply() == "PONG"
+            wait_for_info(producer, f"blocked_clients:{group_size}")
+            start = node.processor_seconds
+            assert producer("RPUSH", "jobs", *range(group_size)) == group_size
+            assert [int(client.reply()[1]) for client in group] == list(range(group_size))
+            seconds += node.processor_seconds - start
+        return seconds
+
+    assert cost(3000) < 3 * cost(100) + 0.2
+
+
+def test_noloop_does_not_search_all_invalidations_for_each_key(node):
+    def cost(prefix, *options):
+        keys = [f"{prefix}{number}" for number in range(10_000)]
+        client = node.client()
+        client("HELLO", 3)
+        assert client("CLIENT", "TRACKING", "ON", *options) == "OK"
+        start = node.processor_seconds
+        # The read makes the invalidations necessary despite NOLOOP.
+        assert client.multi(["MGET", *keys], ["MSET", *(word for key in keys for word in (key, 1))])[1] == "OK"
+        missing = set(keys)
+        while missing:
+            missing.difference_update(client.reply()[1] or keys)
+        return node.processor_seconds - start
+
+    assert cost("a", "NOLOOP") < 3 * cost("b") + 0.2
