@@ -125,9 +125,7 @@ package struct Node: ~Copyable {
         }
         let open = try Self.openTransactions(of: recovered)
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
-        var me = me
-        me.note(leased: recovered.counterFloor)
-        me.note(author: recovered.author ?? me.node)
+        let me = me.describing(recovered)
         self.options = options
         self.now = now
         self.me = me.node

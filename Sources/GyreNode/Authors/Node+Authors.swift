@@ -148,3 +148,13 @@ extension Node {
         self.continueAuthor()
     }
 }
+
+extension MemberRecord {
+    /// This record with the lease number and the author ID that the disk has.
+    func describing(_ recovered: RecoveredState) -> MemberRecord {
+        var record = self
+        record.note(leased: recovered.counterFloor)
+        record.note(author: recovered.author ?? self.node)
+        return record
+    }
+}
