@@ -29,8 +29,9 @@ package struct Restore: Sendable {
     }
 
     /// Restores, and says what came of it.
+    /// - Parameter onInterruption: receives the report so far if the restore fails after it has begun to write.
     /// - Throws: `NotInBackup` when a bucket, a key or a prefix that was named leads to nothing.
-    package func run() async throws -> RestoreReport {
+    package func run(onInterruption: (RestoreReport) -> Void = { _ in }) async throws -> RestoreReport {
         let (backup, kept) = try self.checked(try self.destination.chosen(self.options.backup))
         let status = try await self.client.gatherStatus()
         try status.requireBackups()
@@ -55,6 +56,13 @@ package struct Restore: Sendable {
         }
         var report = RestoreReport(receipt: backup.receipt)
         var users = UserRestore(self.client, job.requests, backup.receipt, isDry: self.options.isDry)
+        var isFinished = false
+        defer {
+            if !isFinished, !self.options.isDry {
+                report.users = users.outcome
+                onInterruption(report)
+            }
+        }
         if let kept {
             try await users.add(kept, self.meter)
         } else if self.options.isWhole || backup.receipt.mode ?? .off != .off {
@@ -78,6 +86,7 @@ package struct Restore: Sendable {
         try await users.finish(self.meter)
         if self.options.isWhole { report.users = users.outcome }
         report.newerKeys.sort { ($1.shortfall, $0.name) < ($0.shortfall, $1.name) }
+        isFinished = true
         return report
     }
 

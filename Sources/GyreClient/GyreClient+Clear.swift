@@ -24,7 +24,8 @@ extension GyreClient {
     ///   - prefix: what the deleted keys begin with.
     ///   - progress: called periodically with the progress so far.
     /// - Returns: how many keys were deleted.
-    /// - Throws: `GyreError` when nothing went forward for ten times `ClientOptions.timeout`.
+    /// - Throws: `GyreError` when nothing went forward for ten times `ClientOptions.timeout`. If keys may have been deleted,
+    ///   `mayHaveHappened` is true and the message has the number of confirmed deletions.
     @discardableResult
     public func clear(
         bucket: String, prefix: ByteBuffer = ByteBuffer(),
@@ -45,6 +46,7 @@ extension GyreClient {
         let patience = self.options.timeout * Self.patience
         return try await withTaskGroup(of: (ClearRequest, Result<ClearedKeys, GyreError>).self) { group in
             var lastForward = ContinuousClock.now
+            var mayHaveDeleted = false
             while true {
                 while let request = walk.next() {
                     group.addTask { (request, await self.clear(request, timeout: patience)) }
@@ -55,12 +57,19 @@ extension GyreClient {
                 switch result {
                 case .success(let page):
                     lastForward = .now
+                    mayHaveDeleted = true
                     walk.take(page, of: request)
                     progress(ClearProgress(deleted: Int(clamping: walk.deleted), share: walk.share))
                 case .failure(let error):
+                    // A page can fail after it has deleted some of its keys.
+                    if error.mayPass || error.code == .closed { mayHaveDeleted = true }
                     guard error.mayPass, .now - lastForward < patience else {
                         group.cancelAll()
-                        return .failure(error)
+                        guard mayHaveDeleted else { return .failure(error) }
+                        let remedy = "check that the nodes are up, then repeat the operation to delete the remaining keys"
+                        let count = walk.deleted == 1 ? "1 key was" : "\(walk.deleted) keys were"
+                        let done = walk.deleted == 0 ? "some keys may have been deleted" : "at least \(count) deleted"
+                        return .failure(error.after(done, remedy: remedy))
                     }
                     walk.giveBack(request)
                 }

@@ -63,7 +63,11 @@ extension GyreClient {
                     mayHaveHappened: true)
             }
             try? await Task.sleep(for: .milliseconds(100))
-            now = try await self.bucket(bucket)
+            do throws(GyreError) { now = try await self.bucket(bucket) } catch {
+                throw error.after(
+                    "the change of the home region was accepted and continues in the background",
+                    remedy: "check the bucket's properties when the nodes are reachable")
+            }
         }
         return now
     }

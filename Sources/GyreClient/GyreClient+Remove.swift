@@ -74,7 +74,7 @@ extension GyreClient {
                 throw GyreError(
                     error.code,
                     "\(done) \(index == 1 ? "was" : "were") removed, but the request to remove \(removal.argument) "
-                        + "failed: \(error.message)",
+                        + "failed: \(error.causeText)",
                     try: error.hint, command: error.commandHint, mayHaveHappened: true)
             }
         }

@@ -42,9 +42,9 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kind of failure.
     public let code: Code
     /// What happened, one sentence without the code.
-    public let message: String
+    public internal(set) var message: String
     /// What to do next in a program, one sentence; empty when there is nothing to say.
-    public let hint: String
+    public internal(set) var hint: String
     /// As `hint`, for whoever types `gyre` commands.
     package var commandHint: String
     /// Replicas needed, for `unavailable` and `unknown`.
@@ -53,7 +53,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     public let got: Int?
     /// The limit, for `tooLarge`.
     public let limit: UInt64?
-    /// Whether the write may have happened or may yet happen. Always false for reads.
+    /// Whether the write may have happened or may yet happen, in whole or in part. Always false for reads.
     public internal(set) var mayHaveHappened: Bool
     /// Whether the login was refused, or is missing, or this user may not do that; then `name` is `denied`.
     public internal(set) var isDenied = false

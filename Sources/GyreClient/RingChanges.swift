@@ -155,7 +155,13 @@ extension GyreClient {
             throw GyreError(.badRequest, lost.refusal(of: "gyre replace \(old) --with \(new)"))
         }
         try await self.asked(.takePlace(newRecord.node, of: oldRecord.node))
-        try await self.asked(isDead ? .remove(oldRecord.node, isForced: true) : .leave(oldRecord.node, isForced: true))
+        do throws(GyreError) {
+            try await self.asked(isDead ? .remove(oldRecord.node, isForced: true) : .leave(oldRecord.node, isForced: true))
+        } catch {
+            throw error.after(
+                "\(new) was registered as the replacement, but \(old) may still be a member",
+                remedy: "check 'gyre status', and run the command again if \(old) is not being replaced")
+        }
         return lost
     }
 
@@ -228,9 +234,17 @@ extension GyreClient {
                 try: "run 'gyre plan' again and review the new plan")
         }
         var removed: Set<NodeID> = []
-        for action in actions {
-            if case .remove(let name) = action { removed.insert(try await self.member(name).node) }
-            try await self.change(action)
+        for (index, action) in actions.enumerated() {
+            do throws(GyreError) {
+                if case .remove(let name) = action { removed.insert(try await self.member(name).node) }
+                try await self.change(action)
+            } catch {
+                guard index > 0 else { throw error }
+                let done = actions[..<index].map(\.text).joined(separator: ", ")
+                throw error.after(
+                    "the plan stopped at \(action.text), after these steps were applied: \(done)",
+                    remedy: "check 'gyre status', then run 'gyre plan' for the remaining steps")
+            }
         }
         return removed
     }

@@ -42,6 +42,16 @@ package final class RoutedOperation {
         }
     }
 
+    /// Whether the request changes the cluster, although it is retried like a read.
+    private var isRepeatableChange: Bool {
+        guard case .admin(let request) = self.request else { return false }
+        switch request {
+        case .clear, .repair, .repairCancel, .access(.change), .access(.setMode): return true
+        case .ring(.join), .ring(.leave), .ring(.remove), .ring(.takePlace), .ring(.replicas): return true
+        default: return false
+        }
+    }
+
     /// Whether it has completed; what still comes is of no interest.
     var isOver: Bool { self.completion == nil }
 
@@ -66,7 +76,7 @@ package final class RoutedOperation {
                 "\(node) is still joining the cluster or is shutting down, and the other nodes could not be "
                     + "reached: \(error.message)")
         }
-        if self.isRead { error.mayHaveHappened = false }
+        if self.isRead, !self.isRepeatableChange { error.mayHaveHappened = false }
         self.finish(.failure(error))
     }
 

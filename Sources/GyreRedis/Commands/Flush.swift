@@ -76,7 +76,7 @@ final class Flush {
                         self.walk?.giveBack(request)
                         self.goOn()
                     }
-                default: self.end(Reply(.unexpectedResponse))
+                default: self.fail(.unexpectedResponse)
                 }
             }
         }
@@ -109,9 +109,16 @@ final class Flush {
             }
         let hasTime = self.service.host.instant.since(self.lastForward) < Self.timeout
         guard !isLasting, hasTime, !self.service.host.isStopping else {
-            return self.end(self.walk == nil ? Reply(failure) : Reply(ExecutionError.partial(.failed(failure))))
+            return self.fail(failure)
         }
         self.service.host.schedule(after: Self.pause, then)
+    }
+
+    private func fail(_ failure: Failure) {
+        guard let deleted = self.walk?.deleted else { return self.end(Reply(failure)) }
+        let reply = Reply(ExecutionError.partial(.failed(failure)))
+        guard deleted > 0, case .error(let text) = reply else { return self.end(reply) }
+        self.end(.error("\(text); at least \(deleted) \(deleted == 1 ? "key was" : "keys were") deleted"))
     }
 
     private func end(_ reply: Reply) {

@@ -169,11 +169,14 @@ extension RedisConnection {
         self.delete(names[...], then: { done($0 ?? .integer(Int64(names.count))) })
     }
 
-    private func delete(_ names: ArraySlice<UserName>, then: @escaping (Reply?) -> Void) {
+    private func delete(_ names: ArraySlice<UserName>, deleted: Int = 0, then: @escaping (Reply?) -> Void) {
         guard let name = names.first else { return then(nil) }
         self.change(name, [.remove], isNew: false) { failure in
-            if let failure { return then(failure) }
-            self.delete(names.dropFirst(), then: then)
+            guard let failure else { return self.delete(names.dropFirst(), deleted: deleted + 1, then: then) }
+            guard deleted > 0, case .error(let text) = failure else { return then(failure) }
+            // Other error codes, such as OVERLOADED, promise that the command had no effect.
+            let progress = "deleted \(deleted) of \(deleted + names.count) users, then failed at \(name)"
+            then(.error("ERR \(progress):\(text.drop { $0 != " " })"))
         }
     }
 

@@ -56,7 +56,7 @@ extension GyreError {
         case .tooLarge: return "\(self.message); if any node runs a version before 0.11.0, upgrade it first"
         case .overloaded, .connectionLost:
             return "\(self.message); for a large value, each node needs a --memory of more than twice its size"
-        default: return self.message
+        default: return self.causeText
         }
     }
 

@@ -71,6 +71,14 @@ struct RestoreCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in try await reportingLack { try await self.restore(client) } }
     }
 
+    private static func progress(of report: RestoreReport) -> String {
+        var parts = ["writing at least \(countText(report.written, "key"))"]
+        if report.removed > 0 { parts.append("deleting \(countText(report.removed, "key"))") }
+        if !report.setBuckets.isEmpty { parts.append("setting the properties of \(countText(report.setBuckets.count, "bucket"))") }
+        if let users = report.users?.added, !users.isEmpty { parts.append("adding \(countText(users.count, "user"))") }
+        return "the restore stopped after " + parts.joined(separator: " and ")
+    }
+
     private func restore(_ client: GyreClient) async throws {
         let place = try BackupPlace(self.destination, backup: self.backup)
         var options = RestoreOptions()
@@ -81,7 +89,15 @@ struct RestoreCommand: AsyncParsableCommand {
         options.wantsUsers = !self.noUsers
         options.isDry = self.dryRun
         let meter = WorkMeter(isQuiet: self.cluster.json)
-        let report = try await Restore(client, place.destination, options, meter).run()
+        let report: RestoreReport
+        var partial: RestoreReport?
+        do {
+            report = try await Restore(client, place.destination, options, meter).run { partial = $0 }
+        } catch {
+            meter.end()
+            guard let partial else { throw error }
+            throw partialFailure(error, after: Self.progress(of: partial))
+        }
         meter.end()
         let text = RestoreText(report: report, into: self.into, isDry: self.dryRun)
         for line in self.cluster.json ? [text.json.line] : text.lines { StandardStreams.writeLine(line) }

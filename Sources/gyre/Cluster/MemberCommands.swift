@@ -51,7 +51,8 @@ struct ChangeWaiter {
                     .quorumMissed,
                     "'\(what)' has made no progress for \(patience.components.seconds) "
                         + "s\(last.isEmpty ? "" : " (\(last))"). It continues in the background. "
-                        + "Check it with 'gyre status'."
+                        + "Check it with 'gyre status'.",
+                    mayHaveHappened: true
                 )
             }
             try await Task.sleep(for: Self.pollInterval)

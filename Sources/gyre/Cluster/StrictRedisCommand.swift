@@ -44,7 +44,10 @@ struct StrictRedisCommand: AsyncParsableCommand {
             }
             let inquiry = Inquiry(topic: isOn ? .strictRedisOn : .strictRedisOff, body: ByteBuffer())
             _ = try await client.call(.admin(.inquire(inquiry)))
-            let summary = try await self.awaitAgreement(on: isOn, client)
+            let summary: StrictnessSummary
+            do { summary = try await self.awaitAgreement(on: isOn, client) } catch let error as GyreError {
+                throw partialFailure(error, after: "one node has accepted the new setting")
+            }
             if !summary.nodesSilent.isEmpty {
                 StandardStreams.writeError(
                     "gyre: warning: no response from \(summary.nodesSilent.joined(separator: ", ")); "
@@ -70,7 +73,7 @@ struct StrictRedisCommand: AsyncParsableCommand {
                     .quorumMissed,
                     "strict-redis is still \(isOn ? "off" : "on") on \(others.joined(separator: ", ")); either the "
                         + "nodes cannot reach each other or another client changed the setting. Check 'gyre status' "
-                        + "and run the command again.")
+                        + "and run the command again.", mayHaveHappened: true)
             }
             try await Task.sleep(for: Self.pollInterval)
         }

@@ -62,10 +62,13 @@ struct ReplicasCommand: AsyncParsableCommand {
                 try await client.change(replicas: count)
             }
             if self.wait { try await self.awaitEnd(count, client) }
-            let (today, _) = try await client.replicas()
+            let today: Int
+            do { (today, _) = try await client.replicas() } catch {
+                throw plan == nil ? error : partialFailure(error, after: "the change to N=\(count) was accepted")
+            }
             guard !self.wait || today == count else {
                 throw CommandFailure(
-                    .quorumMissed, "N is \(today) instead of \(count), because another client changed it concurrently")
+                    .quorumMissed, "N is \(today) instead of \(count), because another client changed it concurrently", mayHaveHappened: true)
             }
             let isDone = self.wait || plan == nil && today == count
             guard self.cluster.json else {

@@ -186,7 +186,8 @@ struct ChosenNodes: ParsableArguments {
         var answers: [MemberAnswer<Asked.Answer>] = []
         for member in members where self.names.contains(where: { isCalled(member, $0) }) {
             answers.append(await client.inquire(question, of: member, timeout: timeout))
-            if case .failure(let error) = answers.last?.result, error.isDenied { throw error }
+            // After the first node, the summary has to show which nodes have applied a change.
+            if answers.count == 1, case .failure(let error) = answers[0].result, error.isDenied { throw error }
         }
         return answers
     }

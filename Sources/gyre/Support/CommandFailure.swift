@@ -8,10 +8,26 @@ import GyreSystem
 struct CommandFailure: Error {
     let code: ExitCode
     let message: String
+    /// Whether the command may have changed something before it failed.
+    let mayHaveHappened: Bool
 
-    init(_ code: ExitCode, _ message: String) {
+    init(_ code: ExitCode, _ message: String, mayHaveHappened: Bool = false) {
         self.code = code
         self.message = message
+        self.mayHaveHappened = mayHaveHappened
+    }
+}
+
+/// Adds what a command has already done to the error that stopped it. The exit code stays the same.
+func partialFailure(_ error: any Error, after progress: String) -> any Error {
+    func failure(_ code: ExitCode, _ cause: String) -> CommandFailure {
+        CommandFailure(code, "\(cause.dropLast(cause.hasSuffix(".") ? 1 : 0)); \(progress)", mayHaveHappened: true)
+    }
+    switch error {
+    case let error as GyreError: return error.after(progress, remedy: "check 'gyre status', then run the command again")
+    case let error as CommandFailure: return failure(error.code, error.message)
+    case let error as any InputOutputError: return failure(.inputOutput, error.description)
+    default: return error
     }
 }
 
@@ -25,7 +41,7 @@ func reportingFailures(json: Bool, _ body: () async throws -> Void) async throws
         StandardStreams.writeError("gyre: \(failure.message)")
         if json {
             let word = failure.code == .usage ? "badRequest" : failure.code == .inputOutput ? "inputOutput" : "failed"
-            StandardStreams.writeLine(JSONText.failure(word, failure.message).line)
+            StandardStreams.writeLine(JSONText.failure(word, failure.message, mayHaveHappened: failure.mayHaveHappened).line)
         }
         throw failure.code
     } catch let error as GyreError {

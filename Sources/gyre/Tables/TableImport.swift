@@ -67,7 +67,8 @@ struct TableImport {
                 "stopped after \(tally.total) of \(countText(planned, "key")); run the same "
                     + "command again to import the rest"
             )
-            throw error
+            guard !command.dryRun else { throw error }
+            throw partialFailure(error, after: "the import stopped after writing at least \(countText(tally[.written], "key"))")
         }
         meter.end()
         try work.report(tally, failures)

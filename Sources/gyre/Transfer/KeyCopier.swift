@@ -60,6 +60,8 @@ final class KeyCopier {
     private(set) var outstanding = OutstandingKeys()
     /// Whether the cluster has refused a key for lack of a permission.
     private(set) var wasDenied = false
+    /// The number of confirmed writes and deletes in all passes; nil until a pass that writes has begun.
+    private(set) var changeCount: Int?
     private let scope: SourceScope
     private let skipsUnsupported: Bool
     private let cluster: RedisDatabases
@@ -106,6 +108,7 @@ final class KeyCopier {
         feed: (@escaping ([SourceEntry]) async throws -> Void) async throws -> Void
     ) async throws -> ImportTally {
         self.passes += 1
+        if writes, self.changeCount == nil { self.changeCount = 0 }
         defer { self.empty = [] }
         var (tally, running) = (ImportTally(), [Task<[Item], any Error>]())
         func collect(leaving count: Int) async throws {
@@ -143,6 +146,7 @@ final class KeyCopier {
             tally.add(item.key, .failed, reason: failure)
             return
         }
+        if writes, item.outcome == .written || item.outcome == .deleted { self.changeCount = (self.changeCount ?? 0) + 1 }
         if item.outcome == .conflict {
             self.outstanding[item.key] = item.copied == nil ? .conflict : .superseded
         } else if !self.outstanding.isEmpty {

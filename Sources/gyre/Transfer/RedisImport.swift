@@ -77,6 +77,13 @@ final class RedisImport {
             self.listener?.cancel()
             self.meter.end()
         }
+        do { try await self.copyAndCompare() } catch {
+            guard let count = self.copier.changeCount else { throw error }
+            throw partialFailure(error, after: "the import stopped after changing at least \(countText(count, "key"))")
+        }
+    }
+
+    private func copyAndCompare() async throws {
         let status = try await self.server?.currentStatus()
         let started = ContinuousClock.now
         let source: any KeySource
