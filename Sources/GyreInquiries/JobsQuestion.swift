@@ -60,6 +60,21 @@ package struct JobsQuestion: Question {
         }
     }
 
+    /// What the coordinator of a repair knows in addition to its counts.
+    package struct Repair: Codable, Sendable {
+        package let bucket: String?
+        package let isDry: Bool
+        /// How long the repair took, or has taken so far.
+        package let nanoseconds: Int64
+
+        /// Joins the parts.
+        package init(bucket: String?, isDry: Bool, nanoseconds: Int64) {
+            self.bucket = bucket
+            self.isDry = isDry
+            self.nanoseconds = nanoseconds
+        }
+    }
+
     /// What one node knows.
     package struct Answer: Codable, Sendable {
         /// What it does by itself, or coordinates.
@@ -71,6 +86,8 @@ package struct JobsQuestion: Question {
         /// Also of clears that are over.
         package var clears: [ClearPart] = []
         package var lastBackup: NotedBackup?
+        /// The repair that the question names.
+        package var repair: Repair?
         /// The cluster's time, in milliseconds since 1970.
         package let now: UInt64
 
@@ -80,6 +97,9 @@ package struct JobsQuestion: Question {
 
     package static let topic = Inquiry.Topic.jobs
 
-    /// The only question.
-    package init() {}
+    /// The number of the only repair to report, which may be over. Older versions ignore it.
+    package let repair: UInt64?
+
+    /// Asks about all jobs, or about one repair.
+    package init(repair: UInt64? = nil) { self.repair = repair }
 }

@@ -4,6 +4,7 @@ package import GyreClient
 /// What a repair did, or has done so far, as a value. Pure; safe from any thread.
 package struct RepairReceipt: Sendable {
     private let progress: RepairProgress
+    private let details: RepairDetails
     private let planned: UInt64
     private let elapsed: Duration
     private let wasStopped: Bool
@@ -11,14 +12,15 @@ package struct RepairReceipt: Sendable {
     /// Joins the parts.
     /// - Parameters:
     ///   - planned: the most comparisons that were ever planned.
-    ///   - elapsed: for how long it was watched.
+    ///   - elapsed: for how long it was watched. It is used if `details` has no duration.
     ///   - wasStopped: whether this command stopped it.
     package init(
-        _ progress: RepairProgress, planned: UInt64 = 0, elapsed: Duration = .zero, wasStopped: Bool = false
+        _ progress: RepairProgress, _ details: RepairDetails, planned: UInt64 = 0, elapsed: Duration = .zero, wasStopped: Bool = false
     ) {
         self.progress = progress
         self.planned = max(planned, progress.planned)
-        self.elapsed = elapsed
+        self.details = details
+        self.elapsed = details.duration ?? elapsed
         // Comparisons that could not be done are counted, so those that nobody did were given up.
         let wasGivenUp =
             progress.isOver && progress.silent.isEmpty && progress.compared &+ progress.failed < progress.planned
@@ -38,6 +40,27 @@ package struct RepairReceipt: Sendable {
         return errors
     }
 
+    /// Explains counts that could otherwise be misread.
+    package var notes: [String] {
+        let counts = self.progress
+        var notes: [String] = []
+        if let bucket = self.details.emptyBucket { notes.append("bucket '\(bucket)' has no keys; check its name") }
+        if self.details.isDry == true {
+            notes.append("this is a dry run, which counts differences without repairing them")
+        } else if self.isComplete, counts.keysRepaired < counts.keysDiffering {
+            notes.append(
+                (self.details.isDry == nil ? "unless this was a dry run, " : "")
+                    + "\(countText(counts.keysDiffering - counts.keysRepaired, "difference")) needed no repair, because a write, "
+                    + "a hint or another background task updated the replica first")
+        }
+        if counts.failed > 0, counts.silent.isEmpty {
+            notes.append(
+                "a node did not respond, or could not read or store a key because of a full disk, "
+                    + "a corrupt record or an open transaction")
+        }
+        return notes
+    }
+
     /// The one word for how it stands.
     private var state: String {
         if self.wasStopped { return "cancelled" }
@@ -51,7 +74,10 @@ package struct RepairReceipt: Sendable {
     package var lines: [String] {
         let counts = self.progress
         var last = self.state
-        if last == "incomplete" { last += ": run the repair again when all nodes are reachable" }
+        if last == "incomplete" {
+            last += counts.silent.isEmpty ? ": check 'gyre status' and the logs, then run the repair again" : ": run the repair again when all nodes are reachable"
+        }
+        let remarks: [String] = self.errors.map { "error       \($0)" } + self.notes.map { "note        \($0)" }
         // Each node plans its own comparisons, so those of a node that never reported are unknown.
         let omitted =
             counts.silent.isEmpty
@@ -63,7 +89,7 @@ package struct RepairReceipt: Sendable {
             "keys        \(counts.keysDiffering) differed, \(counts.keysRepaired) repaired",
             "sent        \(byteText(counts.bytesSent))" + (self.elapsed > .zero ? " in \(self.seconds) s" : ""),
             "root hash   \(hexadecimal(counts.rootsBefore)) before, \(self.rootsAfter ?? "-") after",
-        ] + self.errors.map { "error       \($0)" } + [last]
+        ] + remarks + [last]
     }
 
     /// For programs.
@@ -76,7 +102,7 @@ package struct RepairReceipt: Sendable {
             ("keys_differing", .unsigned(counts.keysDiffering)), ("keys_repaired", .unsigned(counts.keysRepaired)),
             ("bytes_sent", .unsigned(counts.bytesSent)), ("roots_before", .text(hexadecimal(counts.rootsBefore))),
             ("roots_after", self.rootsAfter.map(JSONText.text) ?? .null), ("seconds", .number(self.seconds)),
-            ("errors", .list(self.errors.map(JSONText.text))),
+            ("errors", .list(self.errors.map(JSONText.text))), ("notes", .list(self.notes.map(JSONText.text))),
         ])
     }
 }

@@ -81,7 +81,7 @@ struct AdminRoutes: Sendable {
                 case ("node", .text(let text)): options.node = text
                 case ("partition", .integer(let number)) where Self.partitions.contains(number):
                     options.partition = number
-                case ("dry_run", .bool(let flag)): options.isDry = flag
+                case ("dry_run", .bool(let flag)), ("dryrun", .bool(let flag)): options.isDry = options.isDry || flag
                 default:
                     throw .badRequest(
                         "the field '\(name.prefix(40))' is unknown or has an invalid value",
@@ -93,9 +93,12 @@ struct AdminRoutes: Sendable {
         if let node = try query.text("node") { options.node = node }
         if let partition = try query.integer("partition", in: Self.partitions) { options.partition = partition }
         if query.bytes("dry_run") != nil { options.isDry = try query.flag("dry_run") }
+        // Unknown parameters are ignored, so another spelling would otherwise start a real repair.
+        for alias in ["dryrun", "dry-run", "dryRun"] where try query.flag(alias) { options.isDry = true }
         do throws(GyreError) {
             let progress = try await self.own.startRepair(options)
-            var answer = Answer(.accepted, json: RepairReceipt(progress).json)
+            let details = await self.own.details(of: progress, startedWith: options)
+            var answer = Answer(.accepted, json: RepairReceipt(progress, details).json)
             answer.fields[.location] = "/v1/repair/\(progress.id.text)"
             return answer
         } catch { throw Refusal(error) }
@@ -104,7 +107,8 @@ struct AdminRoutes: Sendable {
     /// `GET /v1/repair/ID`.
     func repairProgress(_ id: String) async throws(Refusal) -> Answer {
         do throws(GyreError) {
-            return Answer(json: RepairReceipt(try await self.own.repairProgress(RepairID(text: id))).json)
+            let progress = try await self.own.repairProgress(RepairID(text: id))
+            return Answer(json: RepairReceipt(progress, await self.own.details(of: progress)).json)
         } catch { throw Refusal(error) }
     }
 
@@ -112,7 +116,8 @@ struct AdminRoutes: Sendable {
     func cancelRepair(_ id: String) async throws(Refusal) -> Answer {
         do throws(GyreError) {
             let progress = try await self.own.cancelRepair(RepairID(text: id))
-            return Answer(json: RepairReceipt(progress, wasStopped: !progress.isOver).json)
+            let details = await self.own.details(of: progress)
+            return Answer(json: RepairReceipt(progress, details, wasStopped: !progress.isOver).json)
         } catch { throw Refusal(error) }
     }
 

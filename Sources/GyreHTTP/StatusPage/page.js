@@ -239,7 +239,7 @@ function showRepair(problem) {
     + counted(repair.keys_differing, "key") + " differed, " + count(repair.keys_repaired) + " repaired");
   const bar = add(add(place, "div", undefined, "bar"), "div");
   bar.style.width = (repair.partitions_planned ? 100 * done / repair.partitions_planned : 100) + "%";
-  for (const error of repair.errors) add(place, "p", error);
+  for (const line of repair.errors.concat(repair.notes || [])) add(place, "p", line);
 }
 
 // One arc a node, as long as its share. That of a node that does not answer is empty.

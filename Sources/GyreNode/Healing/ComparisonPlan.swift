@@ -37,8 +37,8 @@ enum ExchangePurpose: Hashable {
     /// Whether it fails unless the peer has stored all that was sent.
     var needsFullDelivery: Bool {
         switch self {
-        case .missedWrites, .strictSwitch: true
-        case .round, .repair, .rebuild, .ringChange, .handover, .region: false
+        case .repair, .missedWrites, .strictSwitch: true
+        case .round, .rebuild, .ringChange, .handover, .region: false
         }
     }
 
@@ -51,11 +51,17 @@ enum ExchangePurpose: Hashable {
 
 /// Comparisons that this node leads, one after another: its part of a repair, or all of its own rebuild or of a change of the ring.
 struct ComparisonPlan {
+    /// How often a repair repeats a comparison that has left records out, which gives locks and heals five seconds.
+    static let repeatsMax = 25
+    static let retryPause = TimeSpan.milliseconds(200)
+
     let purpose: ExchangePurpose
     /// Who wants to hear how far it is.
     let coordinator: NodeID
     /// Comparisons not begun yet, last first.
     var pairs: [(partition: Int, peer: NodeID)]
+    /// How often comparisons were repeated because they left records out, by partition and peer.
+    var repeats: [Int: [NodeID: Int]] = [:]
     /// Comparisons under way.
     var active = 0
     var counts = RepairCounts()
@@ -72,6 +78,18 @@ struct ComparisonPlan {
 
     /// Whether nothing is left to do.
     var isOver: Bool { self.pairs.isEmpty && self.active == 0 }
+
+    /// Plans a comparison again because a replica could not read or store a record, or counts it as failed.
+    mutating func repeatOrFail(_ partition: Int, with peer: NodeID, at now: Instant) {
+        let count = self.repeats[partition]?[peer] ?? 0
+        guard count < Self.repeatsMax else {
+            self.counts.failed += 1
+            return
+        }
+        self.repeats[partition, default: [:]][peer] = count + 1
+        self.pairs.insert((partition, peer), at: 0)
+        self.retryAt = now.advanced(by: Self.retryPause)
+    }
 }
 
 /// A repair as the node knows it that it was started on.
@@ -98,6 +116,11 @@ struct RepairRun {
     var parts: [Part]
     /// When it was started.
     let began: Instant
+
+    /// When the last part ended or was given up. It is meaningful only once the repair is over.
+    var ended: Instant {
+        self.parts.map { $0.isOver ? $0.heardAt : $0.heardAt.advanced(by: Self.absence) }.max() ?? self.began
+    }
 
     /// All parts together.
     var counts: RepairCounts {

@@ -321,6 +321,7 @@ extension Node {
 
     private mutating func merge(_ index: Int, _ records: [NamedRecord]) {
         let readable = records.filter { $0.record.readableBytes > 0 }
+        if readable.count < records.count { self.noteUnreadableRecord(index) }
         let source = MergeSource.exchange(
             self.healing.exchanges.tag(index), isRingChange: self.healing.exchanges[index].purpose.isRingChange)
         guard self.mergeRecords(readable, from: source) == .accepted else {
@@ -371,7 +372,9 @@ extension Node {
         if self.healing.exchanges[index].purpose.isHandover { self.visit(.handoverRecordsRead) }
         switch outcome {
         case .record(let record, _): self.healing.exchanges[index].batch.append(NamedRecord(name: name, record: record))
-        case .refused: self.beginHeal(name)
+        case .refused:
+            self.noteUnreadableRecord(index)
+            self.beginHeal(name)
         default: break
         }
         self.settle(index)

@@ -163,8 +163,9 @@ extension Node {
 
     private mutating func leaveRepair(_ id: UInt64) {
         for run in self.healing.repairRuns.indices where self.healing.repairRuns[run].request.id == id {
-            for part in self.healing.repairRuns[run].parts.indices {
+            for part in self.healing.repairRuns[run].parts.indices where !self.healing.repairRuns[run].parts[part].isOver {
                 self.healing.repairRuns[run].parts[part].isOver = true
+                self.healing.repairRuns[run].parts[part].heardAt = self.now.instant
             }
         }
         guard let index = self.healing.plans.firstIndex(where: { $0.purpose.repair?.id == id }) else { return }
@@ -252,7 +253,7 @@ extension Node {
     private mutating func postpone(_ index: Int, _ pair: (partition: Int, peer: NodeID)) {
         if self.now.instant < self.healing.plans[index].patientUntil {
             self.healing.plans[index].pairs.insert(pair, at: 0)
-            self.healing.plans[index].retryAt = self.now.instant.advanced(by: .milliseconds(200))
+            self.healing.plans[index].retryAt = self.now.instant.advanced(by: ComparisonPlan.retryPause)
         } else {
             self.healing.plans[index].counts.failed += 1
         }
@@ -274,6 +275,11 @@ extension Node {
         }
     }
 
+    /// A record that differs could not be read, so a repair must not count this comparison as done.
+    mutating func noteUnreadableRecord(_ exchange: Int) {
+        if self.healing.exchanges[exchange].purpose.repair != nil { self.healing.exchanges[exchange].hasLeftOut = true }
+    }
+
     /// An exchange is over, however it ended.
     mutating func onExchangeOver(_ operation: ExchangeOperation, inSync: Bool, failure: ExchangeFailure?) {
         let purpose = operation.purpose
@@ -284,18 +290,22 @@ extension Node {
         if purpose.isHandover { return self.noteHandedOver(operation, succeeded: failure == nil) }
         guard let index = self.healing.plans.firstIndex(where: { $0.purpose == purpose }) else { return }
         self.healing.plans[index].active -= 1
+        // A repeated comparison finds the keys again that the first one has counted.
+        let isRepeat = self.healing.plans[index].repeats[operation.partition]?[operation.peer] != nil
         for part in self.healing.plans.indices
         where part == index || purpose == .rebuild && self.healing.plans[part].countsRebuild {
-            self.healing.plans[part].counts.add(operation)
+            self.healing.plans[part].counts.add(differing: isRepeat ? 0 : operation.keysDiffering, repaired: operation.keysRepaired, bytes: operation.bytes)
         }
         let pair = (operation.partition, operation.peer)
         switch failure {
         case nil where purpose.isVital && operation.hasLeftOut, .notReady: self.postpone(index, pair)
+        case nil where operation.hasLeftOut:
+            self.healing.plans[index].repeatOrFail(operation.partition, with: operation.peer, at: self.now.instant)
         case nil:
             if purpose == .rebuild { self.noteRebuilt(operation.partition, from: operation.peer) }
             if purpose.isRingChange { self.noteSynced(operation) }
             self.healing.plans[index].counts.compared += 1
-            if inSync { self.healing.plans[index].counts.inSync += 1 }
+            if inSync, !isRepeat { self.healing.plans[index].counts.inSync += 1 }
         default:
             if purpose.isRingChange { self.visit(.comparisonFailed) }
             // What was settled stays settled; another attempt goes on from there.

@@ -29,6 +29,12 @@ extension Node {
         return repairs
     }
 
+    /// A repair that was started on this node, and how long it took or has taken so far.
+    package func coordinatedRepair(_ id: UInt64) -> (request: RepairRequest, duration: TimeSpan)? {
+        guard let run = self.healing.repairRuns.first(where: { $0.request.id == id }) else { return nil }
+        return (run.request, (self.isOver(run) ? run.ended : self.now.instant).since(run.began))
+    }
+
     /// How far a lost disk is filled again; nil when there is none to fill.
     package var rebuildCounts: RepairCounts? {
         guard self.healing.mustRebuild else { return nil }

@@ -66,7 +66,7 @@ extension NodeShell {
             self.answer(inquiry, then) { (asked: HotKeysQuestion, done) in done(.success(self.hotKeys(asked))) }
         case .connections:
             self.answer(inquiry, then) { (asked: ConnectionsQuestion, done) in done(.success(self.clients(asked))) }
-        case .jobs: self.answer(inquiry, then) { (_: JobsQuestion, done) in self.jobs(timeout: timeout, then: done) }
+        case .jobs: self.answer(inquiry, then) { self.jobs($0, timeout: timeout, then: $1) }
         case .backupEnded:
             guard let note = self.backupNote else { return then(.failed(.notMember)) }
             self.answer(inquiry, then) { (asked: BackupEnded, done) in note.keep(asked, self, then: done) }

@@ -12,7 +12,7 @@ struct RepairCommand: AsyncParsableCommand {
             receives the request coordinates the repair, which continues after this command exits.
 
             Without --wait, the command prints a repair ID that you can pass to --watch or --cancel from any \
-            terminal. With --wait or --watch, the exit code is 2 if some replicas could not be compared.
+            terminal. With --wait or --watch, the exit code is 2 if some replicas could not be compared or repaired.
             """
     )
 
@@ -49,7 +49,7 @@ struct RepairCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in
             if let text = self.cancel {
                 let stopped = try await client.cancelRepair(try RepairID(text: text))
-                return self.print(RepairReceipt(stopped, wasStopped: !stopped.isOver))
+                return self.print(RepairReceipt(stopped, await client.details(of: stopped), wasStopped: !stopped.isOver))
             }
             if let text = self.watch {
                 let progress = try await client.repairProgress(try RepairID(text: text))
@@ -57,10 +57,12 @@ struct RepairCommand: AsyncParsableCommand {
             }
             let started = try await client.startRepair(self.options)
             if self.wait { return try await self.follow(started, client) }
-            if self.cluster.json { return self.print(RepairReceipt(started)) }
+            let receipt = RepairReceipt(started, await client.details(of: started, startedWith: self.options))
+            if self.cluster.json { return self.print(receipt) }
             StandardStreams.writeLine("repair \(started.id)")
             StandardStreams.writeLine("to follow it, run: gyre repair --watch \(started.id)")
             StandardStreams.writeLine("to stop it, run:   gyre repair --cancel \(started.id)")
+            for note in receipt.notes { StandardStreams.writeError("note: \(note)") }
         }
     }
 
@@ -97,14 +99,14 @@ struct RepairCommand: AsyncParsableCommand {
                 case .unavailable, .overloaded, .notMember:
                     // One answer that is late says little about the node.
                     guard clock.now - heard >= Self.silenceMax else { continue }
-                    throw error
+                    throw self.failure(error, after: progress)
                 case .badRequest where !error.isDenied:
                     // It knew the repair a moment ago.
                     throw CommandFailure(
                         .quorumMissed,
                         "the repair was interrupted because its coordinator restarted. Keys that are already "
-                            + "repaired stay repaired. Run 'gyre repair' again.")
-                default: throw error
+                            + "repaired stay repaired. Run 'gyre repair' again.", mayHaveHappened: !self.dryRun)
+                default: throw self.failure(error, after: progress)
                 }
             }
             meter.show(progress, at: clock.now)
@@ -114,13 +116,20 @@ struct RepairCommand: AsyncParsableCommand {
                     .quorumMissed,
                     "the repair has made no progress for \(Self.stallMax.components.seconds) s, "
                         + "possibly because a node restarted. Keys that are already repaired stay "
-                        + "repaired. Run 'gyre repair' again.")
+                        + "repaired. Run 'gyre repair' again.", mayHaveHappened: !self.dryRun)
             }
         }
         meter.end()
-        let receipt = RepairReceipt(progress, planned: planned, elapsed: clock.now - start)
+        let elapsed = clock.now - start
+        let details = await client.details(of: progress, startedWith: self.wait ? self.options : nil)
+        let receipt = RepairReceipt(progress, details, planned: planned, elapsed: elapsed)
         self.print(receipt)
         if !receipt.isComplete { throw ExitCode.quorumMissed }
+    }
+
+    private func failure(_ error: GyreError, after progress: RepairProgress) -> GyreError {
+        guard !self.dryRun else { return error }
+        return error.after("\(countText(progress.keysRepaired, "key was", "keys were")) repaired so far", remedy: "run 'gyre repair' again")
     }
 
     private func print(_ receipt: RepairReceipt) {

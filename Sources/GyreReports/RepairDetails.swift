@@ -1,0 +1,46 @@
+import GyreBase
+package import GyreClient
+import GyreInquiries
+import GyreMessages
+import NIOCore
+
+/// What explains the counts of a repair. Each field is nil if it could not be determined. Pure value.
+package struct RepairDetails: Sendable {
+    var isDry: Bool?
+    var duration: Duration?
+    /// The bucket to which the repair is limited, if no node has a key in it.
+    var emptyBucket: String?
+}
+
+extension GyreClient {
+    /// Asks the nodes about a repair. `options` is given if the caller has started the repair.
+    ///
+    /// Failures are ignored, because the counts are valid without the details. An older node does not report them, and a
+    /// user without the `list` permission may not ask for them.
+    package func details(of progress: RepairProgress, startedWith options: RepairOptions? = nil) async -> RepairDetails {
+        let question = JobsQuestion(repair: progress.id.number)
+        let response = try? await self.ask(progress.id.node, .admin(question.request), until: .now() + self.amount(nil))
+        let repair = response.flatMap { try? JobsQuestion.answer(in: $0) }?.repair
+        var details = RepairDetails(isDry: repair?.isDry ?? options?.isDry, duration: repair.map { .nanoseconds($0.nanoseconds) })
+        // Polling a running repair does not query every node.
+        if progress.isOver || options != nil, let bucket = repair?.bucket ?? options?.bucket, await self.isKnownEmpty(bucket) {
+            details.emptyBucket = bucket
+        }
+        return details
+    }
+
+    private func isKnownEmpty(_ bucket: String) async -> Bool {
+        guard let answers = try? await self.inquire(UsageQuestion(), timeout: self.options.timeout),
+            let report = try? await self.freshReport(until: .now() + self.amount(nil))
+        else { return false }
+        var counted: Set<Int> = []
+        for answer in answers {
+            guard case .success(let usage) = answer.result else { return false }
+            // The entry without a name stands for all buckets that are not listed.
+            let entries = usage.buckets.filter { $0.name.isEmpty || $0.name.elementsEqual(bucket.utf8) }
+            guard entries.allSatisfy({ $0.keys == 0 }) else { return false }
+            counted.formUnion(usage.marks.keys)
+        }
+        return counted.count == Int(report.partitionCount)
+    }
+}
