@@ -3,7 +3,7 @@ import Testing
 
 @Suite("Command groups, leading options and the two spellings of R and W", .serialized, .showsNodeLogs)
 struct OptionPlacementTests {
-    private static let check = ["serve", "--name", "n1", "--data", "/tmp/x", "--check"]
+    private static let check = ["serve", "--name", "n1", "--data", "/tmp/unused", "--check"]
 
     private func run(_ line: String, environment: [String: String] = [:]) async throws -> Command.Outcome {
         // A command that loses its --node must fail, and must not find a node of this machine.

@@ -5,7 +5,7 @@ import Testing
 struct SavedFileTests {
     private static func check(_ lines: String) async throws -> Command.Outcome {
         try await Command.run(
-            ["serve", "--config", "-", "--check"], input: Data("name: n1\ndata: /tmp/x\n\(lines)\n".utf8))
+            ["serve", "--config", "-", "--check"], input: Data("name: n1\ndata: /tmp/unused\n\(lines)\n".utf8))
     }
 
     @Test(

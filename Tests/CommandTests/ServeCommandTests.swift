@@ -32,19 +32,19 @@ struct ServeCommandTests {
             RefusedCase("put k v --context x!", word: "context"),
             RefusedCase("put k v --context -x!", word: "invalid causal context"),
             RefusedCase("put k v --ttl never", word: "--ttl"),
-            RefusedCase("serve --data /tmp/x", word: "--name"),
+            RefusedCase("serve --data /tmp/unused", word: "--name"),
             RefusedCase("serve --name n1", word: "--data"),
-            RefusedCase("serve --name n1 --data /tmp/x --writes 4 --check", word: "W"),
-            RefusedCase("serve --name n1 --data /tmp/x --reads 0 --check", word: "R"),
-            RefusedCase("serve --name n1 --data /tmp/x --replicas 9 --check", word: "N"),
-            RefusedCase("serve --name n1 --data /tmp/x --partitions 1000 --check", word: "power of two"),
-            RefusedCase("serve --name n1 --data /tmp/x --durability maybe --check", word: "durability"),
-            RefusedCase("serve --name n1 --data /tmp/x --listen no:where --check", word: "listen"),
-            RefusedCase("serve --name n1 --data /tmp/x --http nowhere --check", word: "http"),
-            RefusedCase("serve --name n1 --data /tmp/x --http 127.0.0.1:7400 --check", word: "listen and --http"),
+            RefusedCase("serve --name n1 --data /tmp/unused --writes 4 --check", word: "W"),
+            RefusedCase("serve --name n1 --data /tmp/unused --reads 0 --check", word: "R"),
+            RefusedCase("serve --name n1 --data /tmp/unused --replicas 9 --check", word: "N"),
+            RefusedCase("serve --name n1 --data /tmp/unused --partitions 1000 --check", word: "power of two"),
+            RefusedCase("serve --name n1 --data /tmp/unused --durability maybe --check", word: "durability"),
+            RefusedCase("serve --name n1 --data /tmp/unused --listen no:where --check", word: "listen"),
+            RefusedCase("serve --name n1 --data /tmp/unused --http nowhere --check", word: "http"),
+            RefusedCase("serve --name n1 --data /tmp/unused --http 127.0.0.1:7400 --check", word: "listen and --http"),
             RefusedCase(
-                "serve --name n1 --data /tmp/x --resp [::1]:80 --http [::1]:80 --check", word: "--http and --resp"),
-            RefusedCase("serve --name n1 --data /tmp/x --log-level loud --check", word: "log-level"),
+                "serve --name n1 --data /tmp/unused --resp [::1]:80 --http [::1]:80 --check", word: "--http and --resp"),
+            RefusedCase("serve --name n1 --data /tmp/unused --log-level loud --check", word: "log-level"),
             RefusedCase("serve --config /nonexistent --check", code: 74, word: "/nonexistent"),
             RefusedCase("serve --name n1 --data /proc/none/x", code: 74, word: "/proc/none/x"),
             RefusedCase("serve --name n1 --data /dev/null", code: 74, word: "/dev/null"),
@@ -105,12 +105,12 @@ struct ServeCommandTests {
         func write(_ text: String) throws { try Data(text.utf8).write(to: URL(fileURLWithPath: file)) }
         defer { try? FileManager.default.removeItem(atPath: file) }
         let check = ["serve", "--config", file, "--check"]
-        try write("name: n1\ndata: /tmp/x\nwrites: 9\nseed:\n  - 127.0.0.1:7400\n  - 127.0.0.1:7410\n")
+        try write("name: n1\ndata: /tmp/unused\nwrites: 9\nseed:\n  - 127.0.0.1:7400\n  - 127.0.0.1:7410\n")
         #expect(try await Command.run(check).code == 64)
         #expect(try await Command.run(check, environment: ["GYRE_WRITES": "1"]).code == 0)
         #expect(
             try await Command.run(check + ["--writes", "8"], environment: ["GYRE_WRITES": "1"]).error.contains("8"))
-        try write("name: n1\ndata: /tmp/x\nwrite: 1\n")
+        try write("name: n1\ndata: /tmp/unused\nwrite: 1\n")
         let misspelt = try await Command.run(check)
         #expect(misspelt.code == 64)
         #expect(misspelt.error.contains("'write'"))
@@ -119,7 +119,7 @@ struct ServeCommandTests {
             ("name: n1\nname: n2\n", "line 2: 'name' is set twice"), ("seed:\n  - {a: b}\n", "line 2: 'seed'"),
             ("name:\n  first: n1\n", "line 2: 'name' must be"), ("? [a]\n: b\n", "must be a string"),
             ("name: n1\n---\nname: n2\n", "line 3: only one YAML document is allowed"), ("name: \u{1}\n", "YAML"),
-            ("", "--name"), ("name: n1\ndata: /tmp/x\nweight: [2]\n", "'weight' takes one value"),
+            ("", "--name"), ("name: n1\ndata: /tmp/unused\nweight: [2]\n", "'weight' takes one value"),
         ] {
             try write(text)
             let refused = try await Command.run(check)
@@ -128,16 +128,16 @@ struct ServeCommandTests {
         }
         try write("# nothing yet\n")
         #expect(try await Command.run(check).code == 64)
-        try write("name: \"n1\"   # quoted\ndata: /tmp/x\nseed: [127.0.0.1:7400, 127.0.0.1:7410]\n")
+        try write("name: \"n1\"   # quoted\ndata: /tmp/unused\nseed: [127.0.0.1:7400, 127.0.0.1:7410]\n")
         #expect(try await Command.run(check).code == 0)
-        try write("name: n1\ndata: /tmp/x\nseed: no:where\n")
+        try write("name: n1\ndata: /tmp/unused\nseed: no:where\n")
         #expect(try await Command.run(check).error.contains("no:where"))
-        try write("name: n1\ndata: /tmp/x\nhttp:\nresp: ~\nlog-level: null\nseed: [~, 127.0.0.1:7400]\n")
+        try write("name: n1\ndata: /tmp/unused\nhttp:\nresp: ~\nlog-level: null\nseed: [~, 127.0.0.1:7400]\n")
         let open = try await Command.run(check)
         #expect(open.code == 0, "\(open.error)")
         for (text, words) in [
-            ("name: ~\ndata: /tmp/x\n", "--name"), ("name: n1\ndata: /tmp/x\nhttp: 'null'\n", "not 'null'"),
-            ("name: n1\ndata: /tmp/x\nhtpp:\n", "'htpp'"), ("name:\nname: n1\n", "'name' is set twice"),
+            ("name: ~\ndata: /tmp/unused\n", "--name"), ("name: n1\ndata: /tmp/unused\nhttp: 'null'\n", "not 'null'"),
+            ("name: n1\ndata: /tmp/unused\nhtpp:\n", "'htpp'"), ("name:\nname: n1\n", "'name' is set twice"),
         ] {
             try write(text)
             let refused = try await Command.run(check)

@@ -12,7 +12,7 @@ struct SettingTests {
             "GYRE_NAEM": "n1", "GYRE_LOGLEVEL": "debug", "GYRE_NODE": "127.0.0.1:1", "GYRE_FROBNICATE": "1",
             "GYRE_PORT": "7400",
         ]
-        let check = ["serve", "--name", "n1", "--data", "/tmp/x", "--check"]
+        let check = ["serve", "--name", "n1", "--data", "/tmp/unused", "--check"]
         let lines = [
             "gyre: GYRE_FROBNICATE is not a setting and is ignored",
             "gyre: GYRE_LOGLEVEL is not a setting and is ignored; did you mean GYRE_LOG_LEVEL?",
@@ -41,7 +41,7 @@ struct SettingTests {
         ("64 bananas", 64), ("9999999999TiB", 64),
     ])
     func aSizeMayHaveAUnit(size: String, code: Int) async throws {
-        let checked = try await Command.run(["serve", "--check", "--name", "n1", "--data", "/tmp/x", "--memory", size])
+        let checked = try await Command.run(["serve", "--check", "--name", "n1", "--data", "/tmp/unused", "--memory", size])
         #expect(
             Int(checked.code) == code && checked.error.contains("memory must be") == (code != 0), "\(checked.error)")
     }
@@ -73,7 +73,7 @@ struct SettingTests {
         }
         #expect(variables["GYRE_CLUSTER_HOME"] == "1" && variables["GYRE_TORTURE_SECONDS"] == "1")
         let outcome = try await Command.run(
-            ["serve", "--name", "n1", "--data", "/tmp/x", "--check"], environment: variables)
+            ["serve", "--name", "n1", "--data", "/tmp/unused", "--check"], environment: variables)
         #expect(outcome.code == 0 && outcome.error.isEmpty, "\(outcome.error)")
     }
 

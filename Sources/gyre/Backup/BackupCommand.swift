@@ -31,7 +31,7 @@ struct BackupCommand: AsyncParsableCommand {
     @Argument(
         help:
             "Directory or s3://BUCKET/PREFIX that holds the backups. To inspect one backup, you can also give its subdirectory.",
-        completion: .directory)
+        completion: .directory, transform: HomePath.expanded)
     var destination: String
     @Option(
         help: """

@@ -31,7 +31,7 @@ struct RestoreCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Argument(
         help: "Directory or s3://BUCKET/PREFIX that holds the backups, or the subdirectory of one backup.",
-        completion: .directory)
+        completion: .directory, transform: HomePath.expanded)
     var destination: String
     @Option(help: "Name of the backup to restore, as shown by 'gyre backup --list DESTINATION'. Default: the newest.")
     var backup: String?

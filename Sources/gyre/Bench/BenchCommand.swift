@@ -119,12 +119,12 @@ struct BenchCommand: AsyncParsableCommand {
     var noLoad = false
     @Flag(help: "Delete the keys that the benchmark wrote when it ends, even after Ctrl-C.")
     var clean = false
-    @Option(help: ArgumentHelp("Also write the results to this file as JSON.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("Also write the results to this file as JSON.", valueName: "file"), completion: .file(), transform: HomePath.expanded)
     var out: String?
     @Option(
         help: ArgumentHelp(
             "Compare the throughput with an earlier run that was saved to this file with --out.", valueName: "file"),
-        completion: .file())
+        completion: .file(), transform: HomePath.expanded)
     var compare: String?
 
     func run() async throws {

@@ -23,7 +23,7 @@ struct PutCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
     @Argument(help: "Value to store, or - to read it from standard input.") var value: String?
-    @Option(help: "Read the value from a file.") var file: String?
+    @Option(help: "Read the value from a file.", completion: .file(), transform: HomePath.expanded) var file: String?
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?

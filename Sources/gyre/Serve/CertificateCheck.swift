@@ -4,7 +4,7 @@ import Glibc
 import GyreSecurity
 import GyreServer
 
-/// The part of `gyre serve --check` that looks at files.
+/// The part of `gyre serve --check` that reads the certificate files.
 enum CertificateCheck {
     /// Throws what a start would say of the certificate's files. The process may be another user's afterwards.
     static func run(_ options: ServerOptions) throws(CommandFailure) {

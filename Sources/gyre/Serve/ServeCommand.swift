@@ -22,7 +22,8 @@ struct ServeCommand: AsyncParsableCommand {
         discussion: """
             The node runs until it receives SIGTERM or SIGINT. For example, to start the first of three nodes:
 
-              gyre serve --name n1 --data /var/lib/gyre --listen 10.0.0.1:7400 --strict-redis on \\
+              gyre serve --name n1 --data /var/lib/gyre \\
+                --listen 10.0.0.1:7400 --strict-redis on \\
                 --seed 10.0.0.1 --seed 10.0.0.2 --seed 10.0.0.3
 
             Settings can also come from environment variables (GYRE_NAME, GYRE_DATA and so on) or from a YAML file \
@@ -214,13 +215,16 @@ struct ServeCommand: AsyncParsableCommand {
     @Flag(help: "Connect to an existing cluster, but own no data until you run 'gyre join' or 'gyre replace'.")
     var hold =
         false
-    @Flag(help: "Validate the settings and certificate files, then exit.") var check = false
+    @Flag(help: "Validate the settings, paths and certificate files, then exit.") var check = false
 
     func run() async throws {
         ReloadSignal.disarm()
         try await reportingFailures(json: false) {
             let (options, listeners, level) = try await self.settings()
             if self.check {
+                try ServePaths.check(dataDirectory: options.dataDirectory)
+                try ServePaths.check(file: listeners.traceFile, for: "trace-file")
+                try ServePaths.check(file: options.audit?.log.path, for: "audit", after: options.dataDirectory)
                 try CertificateCheck.run(options)
                 StandardStreams.writeLine("ok")
                 return
@@ -367,7 +371,7 @@ struct ServeCommand: AsyncParsableCommand {
     }
 
     private func settings() async throws -> (ServerOptions, Listeners, Logger.Level) {
-        let file = self.config ?? EnvironmentNames.value("CONFIG")
+        let file = self.config.map(HomePath.expanded) ?? EnvironmentNames.path("CONFIG")
         let settings = try ServeSettings(file: file)
         guard let name = settings.text(self.name, "name") else {
             throw CommandFailure(.usage, "a node name is required; add --name NAME")
@@ -375,7 +379,7 @@ struct ServeCommand: AsyncParsableCommand {
         guard let data = settings.text(self.data, "data") else {
             throw CommandFailure(.usage, "a data directory is required; add --data DIR")
         }
-        var options = ServerOptions(name: name, dataDirectory: data)
+        var options = ServerOptions(name: name, dataDirectory: try ServePaths.dataDirectory(data))
         let standard = PeerAddress.standard
         options.listen =
             try settings.address(self.listen, "listen", host: standard.host, port: standard.port, mayBeOff: false)

@@ -157,7 +157,7 @@ final class ServeSettings {
     func path(_ flag: String?, _ name: String) throws -> String? {
         guard let text = self.text(flag, name), !SwitchText.isNone(text) else { return nil }
         guard SwitchText.value(text) == nil else { throw self.refusal(name, "a file path or off", text) }
-        return text
+        return HomePath.expanded(text)
     }
 
     /// A setting's address; `host` and `port` take the place of what it leaves out. Nil also for `off`, where that is allowed.

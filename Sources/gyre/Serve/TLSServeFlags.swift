@@ -59,7 +59,7 @@ struct TLSServeFlags: ParsableArguments {
                     + "and 'gyre certs node NAME'"
             )
         }
-        var result = TLSSettings(CertificateFiles(certificate: certificate, key: key, authorities: authorities))
+        var result = TLSSettings(CertificateFiles(certificate: HomePath.expanded(certificate), key: HomePath.expanded(key), authorities: HomePath.expanded(authorities)))
         result.mode = mode ?? .require
         return result
     }

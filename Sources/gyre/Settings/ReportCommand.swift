@@ -21,7 +21,7 @@ struct ReportCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Option(
         help: "File to create, or '-' for standard output. It must not exist yet. Default: gyre-report-TIME.json.",
-        completion: .file())
+        completion: .file(), transform: HomePath.expanded)
     var output: String?
 
     func run() async throws {

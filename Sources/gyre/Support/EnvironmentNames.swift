@@ -23,6 +23,9 @@ enum EnvironmentNames {
         return String(cString: value)
     }
 
+    /// The path in `GYRE_` and `name`, with `~` expanded.
+    static func path(_ name: String) -> String? { self.value(name).map(HomePath.expanded) }
+
     /// What follows `GYRE_` in the variable of a setting.
     static func spelt(_ setting: String) -> String { setting.uppercased().replacing("-", with: "_") }
 

@@ -8,7 +8,7 @@ struct LoginFlags: ParsableArguments {
             "User to authenticate as. The secret comes from --secret-file, GYRE_SECRET or a prompt. Default: GYRE_USER."
     )
     var user: String?
-    @Option(help: "File whose first line is the user's secret. Default: GYRE_SECRET_FILE.", completion: .file())
+    @Option(help: "File whose first line is the user's secret. Default: GYRE_SECRET_FILE.", completion: .file(), transform: HomePath.expanded)
     var secretFile: String?
 
     /// The user that the flag or the environment names.
@@ -19,7 +19,7 @@ struct LoginFlags: ParsableArguments {
         if self.secretFile == nil, let secret = EnvironmentNames.value("SECRET") {
             return ClientLogin(user: user, secret: SecretInput.unmarked(secret))
         }
-        guard let path = self.secretFile ?? EnvironmentNames.value("SECRET_FILE") ?? saved else {
+        guard let path = self.secretFile ?? EnvironmentNames.path("SECRET_FILE") ?? saved else {
             return ClientLogin(
                 user: user, secret: try SecretInput.prompted("Secret for \(user): ", fileOption: "--secret-file"))
         }

@@ -13,7 +13,7 @@ struct TLSClientFlags: ParsableArguments {
             Use TLS and trust the certificate authorities (CAs) in this file. The value 'system' uses the system's \
             CAs. Default: GYRE_TLS_CA.
             """,
-        completion: .file())
+        completion: .file(), transform: HomePath.expanded)
     var authorities: String?
     @Option(
         name: .customLong("tls-cert"),
@@ -21,31 +21,31 @@ struct TLSClientFlags: ParsableArguments {
             Client certificate to authenticate with. The file must include the private key unless --tls-key is given. \
             Default: GYRE_TLS_CERT.
             """,
-        completion: .file())
+        completion: .file(), transform: HomePath.expanded)
     var certificate: String?
     @Option(
         name: .customLong("tls-key"), help: "Private key file for --tls-cert. Default: GYRE_TLS_KEY.",
-        completion: .file())
+        completion: .file(), transform: HomePath.expanded)
     var key: String?
 
     /// What the client is told; nil for connections that are not encrypted.
     /// - Parameter saved: what counts where neither a flag nor the environment says.
     func options(saved: TLSOptions) throws(CommandFailure) -> TLSOptions? {
-        let certificate = self.certificate ?? EnvironmentNames.value("TLS_CERT")
-        guard let authorities = self.authorities ?? EnvironmentNames.value("TLS_CA") ?? saved.authorities else {
+        let certificate = self.certificate ?? EnvironmentNames.path("TLS_CERT")
+        guard let authorities = self.authorities ?? EnvironmentNames.path("TLS_CA") ?? saved.authorities else {
             if self.certificate == nil, self.key == nil, saved.certificate == nil { return nil }
             throw CommandFailure(.usage, "a client certificate requires TLS; add --tls-ca FILE")
         }
         return TLSOptions(
             authorities: authorities == Self.system ? nil : authorities, certificate: certificate ?? saved.certificate,
-            key: self.key ?? EnvironmentNames.value("TLS_KEY") ?? (certificate == nil ? saved.key : nil))
+            key: self.key ?? EnvironmentNames.path("TLS_KEY") ?? (certificate == nil ? saved.key : nil))
     }
 
     /// Whether the flag or the environment names a certificate to be known by. In the environment of a node, as in its container, the
     /// variable is that node's setting, unless the certificate is a user's.
     var namesCertificate: Bool {
         guard self.certificate == nil else { return true }
-        guard let path = EnvironmentNames.value("TLS_CERT") else { return false }
+        guard let path = EnvironmentNames.path("TLS_CERT") else { return false }
         guard EnvironmentNames.value("DATA") != nil, let facts = try? CertificateFacts.all(in: path) else {
             return true
         }

@@ -15,7 +15,7 @@ struct ClientFile {
 
     /// The file that GYRE_CLIENT_CONFIG names, which must be there; else the one in the user's home, which need not.
     static func find() throws(CommandFailure) -> ClientFile {
-        if let path = EnvironmentNames.value("CLIENT_CONFIG") { return try self.read(path) }
+        if let path = EnvironmentNames.path("CLIENT_CONFIG") { return try self.read(path) }
         let folder = EnvironmentNames.value(ofWhole: "XDG_CONFIG_HOME") ?? self.home.map { $0 + "/.config" }
         guard let path = folder.map({ $0 + "/gyre/client.yaml" }), access(path, F_OK) == 0 else { return ClientFile() }
         return try self.read(path)

@@ -40,6 +40,7 @@ extension ClusterOptions {
             EnvironmentNames.warn()
             target.nodes = [EnvironmentNames.value("NODES") ?? ""].words
         }
+        target.nodes = target.nodes.map(HomePath.expanded)
         // Over a node's own socket nobody is asked who it is, and no file may keep its owner out.
         if target.hasSocketsOnly { return target }
         var file = try ClientFile.find()

@@ -23,7 +23,7 @@ struct LocalNode {
     /// The node of GYRE_CONFIG; else that of GYRE_DATA and the other variables, as in a container; else that of the packages. Nil when there
     /// is none, or this user may not read about it.
     static func find() throws(CommandFailure) -> LocalNode? {
-        var path = EnvironmentNames.value("CONFIG")
+        var path = EnvironmentNames.path("CONFIG")
         let hasVariables = path != nil || EnvironmentNames.value("DATA") != nil
         if !hasVariables, access(self.packaged, R_OK) == 0 { path = self.packaged }
         var file: [String: [String]] = [:]
@@ -41,14 +41,14 @@ struct LocalNode {
         let listen = PeerAddress(typed: setting("listen") ?? standard.host, host: standard.host, port: standard.port)
         let isEverywhere = ["0.0.0.0", "::"].contains(listen?.host ?? "")
         self.origin = origin
-        self.socket = data + "/admin.sock"
+        self.socket = HomePath.dataDirectory(data) + "/admin.sock"
         self.isAtStandard =
             listen?.port == standard.port
             && (isEverywhere || [standard.host, "localhost"].contains(listen?.host ?? ""))
         self.address = listen.flatMap {
             $0.port == 0 ? nil : PeerAddress(host: isEverywhere ? standard.host : $0.host, port: $0.port)
         }
-        self.authorities = setting("tls").flatMap(SwitchText.value) == false ? nil : setting("tls-ca")
+        self.authorities = setting("tls").flatMap(SwitchText.value) == false ? nil : setting("tls-ca").map(HomePath.expanded)
     }
 
     /// Connects to its socket, and returns 0 or the `errno` of that.

@@ -16,7 +16,7 @@ struct ExportCommand: AsyncParsableCommand {
             File to write: *.rdb, *.jsonl or *.csv. A file with an unknown extension is written in RDB format, unless \
             you use --format. Use - with --format to write to standard output.
             """,
-        completion: .file()) var file: String
+        completion: .file(), transform: HomePath.expanded) var file: String
     @Flag(help: "Replace the file if it exists.") var overwrite = false
     @Flag(help: "Read and count the keys, without writing a file.") var dryRun = false
     @OptionGroup(title: "RDB files") var rdb: RDBExportOptions

@@ -21,7 +21,7 @@ struct ImportCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Argument(
         help: "File to read, or the URL of a Redis server: redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE].",
-        completion: .file()) var source: String
+        completion: .file(), transform: HomePath.expanded) var source: String
     @Flag(help: "Replace keys that already exist with a different value.") var overwrite = false
     @Flag(help: "Report what would be imported, without changing anything.") var dryRun = false
     @OptionGroup(title: "Redis servers and RDB files") var redis: RedisImportOptions

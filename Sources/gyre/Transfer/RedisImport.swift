@@ -27,11 +27,11 @@ struct RedisImportOptions: ParsableArguments {
     var sourceTimeout = TimeText(seconds: 30)
     @Option(
         help: "File with the CA certificates used to verify a rediss:// server. Default: the system's CAs.",
-        completion: .file())
+        completion: .file(), transform: HomePath.expanded)
     var sourceCa: String?
-    @Option(help: "File with the client certificate to present to a rediss:// server.", completion: .file())
+    @Option(help: "File with the client certificate to present to a rediss:// server.", completion: .file(), transform: HomePath.expanded)
     var sourceCert: String?
-    @Option(help: "File with the private key for --source-cert.", completion: .file()) var sourceKey: String?
+    @Option(help: "File with the private key for --source-cert.", completion: .file(), transform: HomePath.expanded) var sourceKey: String?
 
     var tls: TLSOptions { TLSOptions(authorities: self.sourceCa, certificate: self.sourceCert, key: self.sourceKey) }
     var needsServer: Bool { self.follow || self.scan || self.tls != TLSOptions() }
