@@ -37,7 +37,7 @@ struct BenchCommandTests {
             ([], true), (["--workload", "b"], true), (["--no-load"], false), (["--workload", "get"], true),
             (["--workload", "c"], true), (["--workload", "c", "--no-load"], false),
             (["--workload", "a", "--rate", "1000"], true), (["--workload", "d", "--ops", "200"], true),
-            (["--rate", "1000"], false), (["--keys", "100001"], false), (["--value-size", "500000"], false),
+            (["--rate", "1000"], true), (["--keys", "100001"], false), (["--value-size", "500000"], false),
         ]
         for (index, (words, loads)) in cases.enumerated() {
             let result = try await node.gyre(
@@ -78,6 +78,7 @@ struct BenchCommandTests {
             "bench", "--workload", "c", "--keys", "9", "--ops", "50", "--clean", "--json",
         ])
         #expect((try result.json["operations"] as? [String: [String: Any]])?["get"]?["count"] as? Int == 50)
+        #expect((try result.json["operations"] as? [String: [String: Any]])?["get"]?["not_found"] as? Int == 0)
         #expect(try await node.gyre(["keys", "--bucket", "bench"]).out == "key1\n")
         #expect(try await node.gyre(["get", "--bucket", "bench", "key1", "--raw"]).out == "mine")
     }

@@ -19,20 +19,20 @@ extension BenchCommand {
         cleaning.timeout = max(settings.timeout, .seconds(10))
         let outcome = try await self.execute(cleaning, seeds, live: false)
         let tally = outcome.tallies[.delete]
-        let left = written.count - min(written.count, (tally?.count ?? 0) + (tally?.notFound ?? 0))
+        let left = written.count - min(written.count, tally?.count ?? 0)
         guard left > 0 else { return }
         let code = outcome.signal.map { ExitCode.interrupted(by: $0) } ?? .quorumMissed
         guard settings.resp.isEmpty else {
             throw CommandFailure(
                 code,
                 "could not delete \(countText(left, "benchmark key")) from the server; benchmark keys "
-                    + "start with \(settings.keyPrefix)"
+                    + "start with \(settings.keyPrefix)", mayHaveHappened: true
             )
         }
         throw CommandFailure(
             code,
-            "could not delete \(countText(left, "benchmark key")) from bucket \(settings.bucket); to delete all "
-                + "keys there that start with 'key', run 'gyre delete --bucket \(settings.bucket) --prefix key'"
+            "could not delete \(countText(left, "benchmark key")) from bucket \(settings.bucket); benchmark keys "
+                + "are named key0, key1 and so on", mayHaveHappened: true
         )
     }
 }

@@ -28,7 +28,8 @@ struct BenchCommand: AsyncParsableCommand {
         discussion: """
             Sends gets and puts to the cluster, then prints the operations per second and the latency percentiles. By \
             default, 64 clients send 50% gets and 50% puts for 30 seconds. The benchmark overwrites the keys key0, \
-            key1, ... in the bucket 'bench', and leaves them there unless you use --clean. Press Ctrl-C to stop early \
+            key1, ... in the bucket 'bench', and leaves them there unless you use --clean. In any other bucket, it \
+            refuses to overwrite a value that it did not write. Press Ctrl-C to stop early \
             and print the results so far (exit code 130).
 
             Examples:
@@ -53,7 +54,7 @@ struct BenchCommand: AsyncParsableCommand {
 
             Before measuring, the benchmark loads the keys so that gets find them. Workloads 'a', 'b', 'd' and 'f' \
             load all keys. Workloads 'get' and 'c' load only the missing keys, and 'put' loads none. Workload 'mixed' \
-            loads all keys, but skips this step if you use --rate or if the data exceeds 100,000 keys or 128 MiB.
+            loads all keys, but skips this step if the data exceeds 100,000 keys or 128 MiB.
             """
     )
 
@@ -68,8 +69,8 @@ struct BenchCommand: AsyncParsableCommand {
     var ops: UInt64?
     @Option(help: ArgumentHelp("Number of distinct keys.", valueName: "count"))
     var keys: UInt64 = 100_000
-    @Option(help: ArgumentHelp("Size of each value in bytes.", valueName: "bytes"))
-    var valueSize = 100
+    @Option(help: ArgumentHelp("Size of each value, in bytes or with a unit such as 1KB.", valueName: "size"))
+    var valueSize = SizeArgument(bytes: 100)
     @Option(help: "Target rate in operations per second, for all clients together. Default: as fast as possible.")
     var rate: UInt64?
     @Option(
@@ -89,11 +90,11 @@ struct BenchCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "Write quorum W: a number, one, quorum or all. Default: the bucket's setting.", valueName: "count"))
     var w: ReplicaCountText?
-    @Option(help: "Random seed for keys and values. The same seed produces the same requests.")
+    @Option(help: "Random seed for keys and operations. The same seed produces the same requests.")
     var seed: UInt64 = 42
     @Option(
         help: "Bucket to use. With --resp, this is a key prefix instead: the keys are BUCKET:key0, BUCKET:key1, ...")
-    var bucket = "bench"
+    var bucket = BenchSettings.ownBucket
     @Option(
         help: """
             Whether all clients share one connection to each node, as in the Swift client library, or each client \
@@ -119,6 +120,8 @@ struct BenchCommand: AsyncParsableCommand {
     var noLoad = false
     @Flag(help: "Delete the keys that the benchmark wrote when it ends, even after Ctrl-C.")
     var clean = false
+    @Flag(help: "Do not check whether --bucket has other data under the names key0, key1, ...")
+    var overwrite = false
     @Option(help: ArgumentHelp("Also write the results to this file as JSON.", valueName: "file"), completion: .file(), transform: HomePath.expanded)
     var out: String?
     @Option(
@@ -136,6 +139,7 @@ struct BenchCommand: AsyncParsableCommand {
             // What cannot be read or written is said before the run and not after it.
             let earlier = try self.compare.map(EarlierBench.init(path:))
             if let out = self.out { try StandardStreams.mayWriteFile(out) }
+            try await self.protectExistingKeys(settings, target)
             var (written, isLoaded) = try await self.loadKeys(settings, seeds)
             let outcome = try await self.execute(settings, seeds, live: !self.cluster.json)
             let report = BenchReport(command: self, settings: settings, outcome: outcome)
@@ -147,7 +151,7 @@ struct BenchCommand: AsyncParsableCommand {
             if let signal = outcome.signal { throw ExitCode.interrupted(by: signal) }
             // The result says how often and why; whoever only looks at the exit code must not take it for a success.
             let tallies = outcome.tallies.values
-            let hasAnswers = tallies.contains { $0.count > 0 || $0.notFound > 0 && isLoaded }
+            let hasAnswers = tallies.contains { $0.count > $0.notFound || $0.notFound > 0 && isLoaded }
             if !hasAnswers, !isLoaded || tallies.contains(where: { $0.errorCount > 0 }) {
                 StandardStreams.writeError("gyre: no operation succeeded")
                 throw ExitCode.quorumMissed
@@ -196,14 +200,14 @@ struct BenchCommand: AsyncParsableCommand {
         case .a, .b, .d, .f: return .put
         case .mixed:
             // The default workload starts at once unless loading is soon over.
-            let isSmall = self.keys <= 100_000 && self.keys * UInt64(self.valueSize) <= 128 << 20
-            return isSmall && self.rate == nil ? .put : nil
+            let isSmall = self.keys <= 100_000 && self.keys * UInt64(self.valueSize.bytes) <= 128 << 20
+            return isSmall ? .put : nil
         }
     }
 
     private func settings(_ target: ClientTarget) throws -> BenchSettings {
         let limits: [(String, Int, ClosedRange<Int>)] = [
-            ("--clients", self.clients, 1...10_000), ("--value-size", self.valueSize, 0...(8 << 20)),
+            ("--clients", self.clients, 1...10_000), ("--value-size", self.valueSize.bytes, 0...(8 << 20)),
             ("--keys", Int(clamping: self.keys), 1...1_000_000_000),
             ("--rate", Int(clamping: self.rate ?? 1), 1...10_000_000),
             ("--ops", Int(clamping: self.ops ?? 1), 1...Int.max),
@@ -233,7 +237,7 @@ struct BenchCommand: AsyncParsableCommand {
             settings.duration = .milliseconds(Int64(clamping: self.duration?.milliseconds ?? 30_000))
         }
         settings.keys = self.keys
-        settings.valueBytes = self.valueSize
+        settings.valueBytes = self.valueSize.bytes
         settings.ratePerSecond = self.rate
         settings.seed = self.seed
         settings.bucket = self.bucket

@@ -29,7 +29,7 @@ struct BenchReport {
             ("workload", .text(command.workload.rawValue)), ("clients", number(command.clients)),
             ("connections", .text(command.connections.rawValue)),
             ("protocol", .text(command.resp.isEmpty ? "gyre" : "resp")), ("keys", number(command.keys)),
-            ("value_size", number(command.valueSize)), ("distribution", .text(self.settings.distribution.rawValue)),
+            ("value_size", number(command.valueSize.bytes)), ("distribution", .text(self.settings.distribution.rawValue)),
             ("seed", number(command.seed)), ("rate", number(command.rate)), ("ops", number(command.ops)),
             ("duration_ms", self.settings.duration.map { .integer($0.wholeMilliseconds) } ?? .null),
             ("warmup_ms", .integer(self.settings.warmUp.wholeMilliseconds)), ("n", number(cluster?.replicas)),
@@ -98,7 +98,7 @@ struct BenchReport {
             StandardStreams.writeLine(line)
             if tally.notFound > 0 {
                 StandardStreams.writeLine(
-                    "  \(countText(tally.notFound, "get")) found no value; use --load to write all keys first")
+                    "  \(tally.notFound) of these found no value; use --load to write all keys first")
             }
             for (code, count) in tally.errors.sorted(by: { $0.key < $1.key }) where count > 0 {
                 StandardStreams.writeLine("  \(countText(count, "error")): \(code)")

@@ -8,6 +8,9 @@ import NIOCore
 
 /// Settings of one run, checked.
 struct BenchSettings: Sendable {
+    /// The default bucket, whose keys belong to the benchmark.
+    static let ownBucket = "bench"
+
     /// How connections are encrypted; nil for not at all.
     var tls: TLSOptions?
     /// Who asks; nil for nobody.
@@ -21,7 +24,7 @@ struct BenchSettings: Sendable {
     var valueBytes = 100
     var ratePerSecond: UInt64?
     var seed: UInt64 = 42
-    var bucket = "bench"
+    var bucket = BenchSettings.ownBucket
     var timeout = TimeSpan.seconds(1)
     /// Every client has connections of its own, as the clients of `redis-benchmark` have; else all share one a node, as the
     /// callers of one `GyreClient` do. Either way a client has one request in flight.
@@ -46,6 +49,13 @@ struct BenchSettings: Sendable {
 
     /// What each key begins with. The Redis protocol has no buckets, so the bucket's name keeps the keys apart from an application's.
     var keyPrefix: String { self.resp.isEmpty ? "key" : "\(self.bucket):key" }
+
+    /// The value of every key. It is independent of `--seed`, and a shorter value is a prefix of a longer one, so that a
+    /// later run can recognize it.
+    static func value(bytes: Int) -> ByteBuffer {
+        var random = SeededRandom(seed: 42).split("value")
+        return ByteBuffer(bytes: (0..<bytes).map { _ in UInt8(truncatingIfNeeded: random.next()) })
+    }
 }
 
 /// How one operation ended.
@@ -103,8 +113,7 @@ final class BenchRunner {
             keyCount: settings.keys)
         self.bucket = ByteBuffer(string: settings.bucket)
         self.keyPrefix = settings.keyPrefix
-        var bytes = SeededRandom(seed: settings.seed).split("value")
-        self.value = ByteBuffer(bytes: (0..<settings.valueBytes).map { _ in UInt8(truncatingIfNeeded: bytes.next()) })
+        self.value = BenchSettings.value(bytes: settings.valueBytes)
         var options = ClientOptions()
         options.name = "gyre-bench"
         options.tls = settings.tls
@@ -165,7 +174,7 @@ final class BenchRunner {
     }
 
     /// Operations finished so far, for the live line.
-    var finished: UInt64 { self.tallies.values.reduce(0) { $0 + $1.count + $1.errorCount + $1.notFound } }
+    var finished: UInt64 { self.tallies.values.reduce(0) { $0 + $1.count + $1.errorCount } }
 
     /// Whether the run has ended, and nothing counts any more.
     private var isOver: Bool { self.finish == nil }
@@ -365,9 +374,9 @@ final class BenchRunner {
         guard !self.isOver else { return }
         let now = monotonicNanoseconds()
         if intended >= self.measuredFrom {
+            if case .notFound = result { self.tallies[operation, default: BenchTally()].notFound += 1 }
             switch result {
-            case .notFound: self.tallies[operation, default: BenchTally()].notFound += 1
-            case .done: self.tallies[operation, default: BenchTally()].record(nanoseconds: now - intended)
+            case .done, .notFound: self.tallies[operation, default: BenchTally()].record(nanoseconds: now - intended)
             case .failed(let code): self.tallies[operation, default: BenchTally()].record(code)
             }
             self.elapsedNanoseconds = now - self.measuredFrom

@@ -7,7 +7,7 @@ struct BenchTally {
     /// Latencies in microseconds, to three significant digits.
     private(set) var latencies = Histogram<UInt64>(
         highestTrackableValue: 600_000_000, numberOfSignificantValueDigits: .three)
-    /// Gets that found nothing; an answer, not an error.
+    /// Gets that found nothing. They have succeeded, so `count` includes them.
     var notFound: UInt64 = 0
     /// Errors by code; the common ones are there from the beginning, for programs that look one up.
     private(set) var errors: [String: UInt64] = [

@@ -1,3 +1,19 @@
+import ArgumentParser
+
+/// A size as the value of an option.
+struct SizeArgument {
+    let bytes: Int
+}
+
+extension SizeArgument: ExpressibleByArgument {
+    init?(argument: String) {
+        guard let bytes = SizeText.bytes(argument) else { return nil }
+        self.init(bytes: bytes)
+    }
+
+    var defaultValueDescription: String { String(self.bytes) }
+}
+
 /// Numbers of bytes as people write them. Pure functions.
 enum SizeText {
     private static let units = [["", "b"]] + ["k", "m", "g", "t"].map { [$0, $0 + "b", $0 + "i", $0 + "ib"] }

@@ -21,3 +21,31 @@ def test_report_states_the_workload_and_the_unit(node):
     assert lines[:2] == ["workload  b: 95% gets, 5% puts", "keys      9, zipfian distribution, 100-byte values"]
     assert lines[3].startswith("cluster   N=3 R=2 W=2, gyre ") and "microseconds" in lines[4]
     assert lines[-1].startswith("total: ") and lines[-1].endswith(" operations/s")
+
+
+def test_a_fixed_rate_loads_the_keys_and_misses_are_counted(node):
+    run = *SHORT_RUN, "--rate=1000"
+    assert node.json(*run, "--bucket=loaded")["operations"]["get"]["not_found"] == 0
+    gets = node.json(*run, "--bucket=empty", "--workload=get", "--no-load")["operations"]["get"]
+    assert gets["count"] == gets["not_found"] == 20 and gets["p50_us"] > 0
+
+
+def test_value_size_takes_a_unit(node):
+    assert node.json(*SHORT_RUN, "--value-size=1KB")["value_size"] == 1024
+    for size in ("1GB", "-1", "large"):
+        node.gyre(*SHORT_RUN, f"--value-size={size}", code=64)
+
+
+def test_keys_of_an_application_are_neither_overwritten_nor_deleted(node):
+    run = *SHORT_RUN, "--bucket=default"
+    node.gyre("put", "key1", "mine")
+    for flags in (["--clean"], ["--workload=put"], ["--workload=get", "--load"], ["--workload=d", "--keys=1"]):
+        assert "key1 in bucket default" in node.gyre(*run, *flags, code=64).stderr
+    node.gyre(*run, "--keys=1", "--clean")
+    node.gyre(*run, "--workload=get", "--clean")
+    assert node.gyre("keys").stdout == "key1\n" and node.gyre("get", "key1", "--raw").stdout == "mine"
+
+    # A later run recognizes the values of an earlier one.
+    node.gyre(*run, "--overwrite", "--seed=1", "--value-size=7")
+    node.gyre(*run, "--clean")
+    assert node.gyre("keys").stdout == ""
