@@ -66,7 +66,8 @@ extension GyreClient {
                     guard error.mayPass, .now - lastForward < patience else {
                         group.cancelAll()
                         guard mayHaveDeleted else { return .failure(error) }
-                        let remedy = "check that the nodes are up, then repeat the operation to delete the remaining keys"
+                        let remedy =
+                            "check that the nodes are up, then repeat the operation to delete the remaining keys"
                         let count = walk.deleted == 1 ? "1 key was" : "\(walk.deleted) keys were"
                         let done = walk.deleted == 0 ? "some keys may have been deleted" : "at least \(count) deleted"
                         return .failure(error.after(done, remedy: remedy))

@@ -156,7 +156,8 @@ extension GyreClient {
         }
         try await self.asked(.takePlace(newRecord.node, of: oldRecord.node))
         do throws(GyreError) {
-            try await self.asked(isDead ? .remove(oldRecord.node, isForced: true) : .leave(oldRecord.node, isForced: true))
+            try await self.asked(
+                isDead ? .remove(oldRecord.node, isForced: true) : .leave(oldRecord.node, isForced: true))
         } catch {
             throw error.after(
                 "\(new) was registered as the replacement, but \(old) may still be a member",

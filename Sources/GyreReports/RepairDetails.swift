@@ -17,13 +17,17 @@ extension GyreClient {
     ///
     /// Failures are ignored, because the counts are valid without the details. An older node does not report them, and a
     /// user without the `list` permission may not ask for them.
-    package func details(of progress: RepairProgress, startedWith options: RepairOptions? = nil) async -> RepairDetails {
+    package func details(of progress: RepairProgress, startedWith options: RepairOptions? = nil) async -> RepairDetails
+    {
         let question = JobsQuestion(repair: progress.id.number)
         let response = try? await self.ask(progress.id.node, .admin(question.request), until: .now() + self.amount(nil))
         let repair = response.flatMap { try? JobsQuestion.answer(in: $0) }?.repair
-        var details = RepairDetails(isDry: repair?.isDry ?? options?.isDry, duration: repair.map { .nanoseconds($0.nanoseconds) })
+        var details = RepairDetails(
+            isDry: repair?.isDry ?? options?.isDry, duration: repair.map { .nanoseconds($0.nanoseconds) })
         // Polling a running repair does not query every node.
-        if progress.isOver || options != nil, let bucket = repair?.bucket ?? options?.bucket, await self.isKnownEmpty(bucket) {
+        if progress.isOver || options != nil, let bucket = repair?.bucket ?? options?.bucket,
+            await self.isKnownEmpty(bucket)
+        {
             details.emptyBucket = bucket
         }
         return details

@@ -15,7 +15,8 @@ package struct RepairReceipt: Sendable {
     ///   - elapsed: for how long it was watched. It is used if `details` has no duration.
     ///   - wasStopped: whether this command stopped it.
     package init(
-        _ progress: RepairProgress, _ details: RepairDetails, planned: UInt64 = 0, elapsed: Duration = .zero, wasStopped: Bool = false
+        _ progress: RepairProgress, _ details: RepairDetails, planned: UInt64 = 0, elapsed: Duration = .zero,
+        wasStopped: Bool = false
     ) {
         self.progress = progress
         self.planned = max(planned, progress.planned)
@@ -75,7 +76,10 @@ package struct RepairReceipt: Sendable {
         let counts = self.progress
         var last = self.state
         if last == "incomplete" {
-            last += counts.silent.isEmpty ? ": check 'gyre status' and the logs, then run the repair again" : ": run the repair again when all nodes are reachable"
+            last +=
+                counts.silent.isEmpty
+                ? ": check 'gyre status' and the logs, then run the repair again"
+                : ": run the repair again when all nodes are reachable"
         }
         let remarks: [String] = self.errors.map { "error       \($0)" } + self.notes.map { "note        \($0)" }
         // Each node plans its own comparisons, so those of a node that never reported are unknown.

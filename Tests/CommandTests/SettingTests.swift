@@ -41,7 +41,9 @@ struct SettingTests {
         ("64 bananas", 64), ("9999999999TiB", 64),
     ])
     func aSizeMayHaveAUnit(size: String, code: Int) async throws {
-        let checked = try await Command.run(["serve", "--check", "--name", "n1", "--data", "/tmp/unused", "--memory", size])
+        let checked = try await Command.run([
+            "serve", "--check", "--name", "n1", "--data", "/tmp/unused", "--memory", size,
+        ])
         #expect(
             Int(checked.code) == code && checked.error.contains("memory must be") == (code != 0), "\(checked.error)")
     }

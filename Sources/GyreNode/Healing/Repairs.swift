@@ -163,7 +163,8 @@ extension Node {
 
     private mutating func leaveRepair(_ id: UInt64) {
         for run in self.healing.repairRuns.indices where self.healing.repairRuns[run].request.id == id {
-            for part in self.healing.repairRuns[run].parts.indices where !self.healing.repairRuns[run].parts[part].isOver {
+            for part in self.healing.repairRuns[run].parts.indices
+            where !self.healing.repairRuns[run].parts[part].isOver {
                 self.healing.repairRuns[run].parts[part].isOver = true
                 self.healing.repairRuns[run].parts[part].heardAt = self.now.instant
             }
@@ -294,7 +295,9 @@ extension Node {
         let isRepeat = self.healing.plans[index].repeats[operation.partition]?[operation.peer] != nil
         for part in self.healing.plans.indices
         where part == index || purpose == .rebuild && self.healing.plans[part].countsRebuild {
-            self.healing.plans[part].counts.add(differing: isRepeat ? 0 : operation.keysDiffering, repaired: operation.keysRepaired, bytes: operation.bytes)
+            self.healing.plans[part].counts.add(
+                differing: isRepeat ? 0 : operation.keysDiffering, repaired: operation.keysRepaired,
+                bytes: operation.bytes)
         }
         let pair = (operation.partition, operation.peer)
         switch failure {

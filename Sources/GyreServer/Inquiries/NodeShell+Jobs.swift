@@ -9,7 +9,9 @@ import NIOCore
 /// What long work goes on.
 extension NodeShell {
     /// Only the disk knows how many hints there are, so the answer comes later.
-    func jobs(_ question: JobsQuestion, timeout: TimeSpan, then: @escaping (Result<JobsQuestion.Answer, Failure>) -> Void) {
+    func jobs(
+        _ question: JobsQuestion, timeout: TimeSpan, then: @escaping (Result<JobsQuestion.Answer, Failure>) -> Void
+    ) {
         if let id = question.repair { return then(.success(self.jobs(repair: id))) }
         self.calls.ask(.admin(.status), timeout: timeout) { response in
             switch response {
@@ -24,7 +26,9 @@ extension NodeShell {
     private func jobs(repair id: UInt64) -> JobsQuestion.Answer {
         var answer = JobsQuestion.Answer(now: self.clusterTime.milliseconds)
         answer.repair = self.node.coordinatedRepair(id).map { request, duration in
-            JobsQuestion.Repair(bucket: request.bucket.map { String(buffer: $0) }, isDry: request.isDry, nanoseconds: duration.nanoseconds)
+            JobsQuestion.Repair(
+                bucket: request.bucket.map { String(buffer: $0) }, isDry: request.isDry,
+                nanoseconds: duration.nanoseconds)
         }
         return answer
     }

@@ -181,7 +181,9 @@ struct UserCommand: AsyncParsableCommand {
 /// A password that a person chose, in the place of a secret that is made up.
 struct PasswordOptions: ParsableArguments {
     @Flag(help: "Prompt for a password instead of generating a secret.") var password = false
-    @Option(help: "Read the password from this file, or from standard input if the file is '-'.", completion: .file(), transform: HomePath.expanded)
+    @Option(
+        help: "Read the password from this file, or from standard input if the file is '-'.", completion: .file(),
+        transform: HomePath.expanded)
     var passwordFile: String?
 
     /// Whether a person chose it, so that it is not printed.

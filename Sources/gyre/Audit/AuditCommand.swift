@@ -28,7 +28,8 @@ struct AuditVerifyCommand: AsyncParsableCommand {
     )
 
     @Flag(help: "Print the result or error as JSON.") var json = false
-    @Argument(help: "Audit log files of one node.", completion: .file(), transform: HomePath.expanded) var files: [String]
+    @Argument(help: "Audit log files of one node.", completion: .file(), transform: HomePath.expanded) var files:
+        [String]
 
     func run() async throws {
         try await reportingFailures(json: self.json) {

@@ -74,7 +74,9 @@ struct RestoreCommand: AsyncParsableCommand {
     private static func progress(of report: RestoreReport) -> String {
         var parts = ["writing at least \(countText(report.written, "key"))"]
         if report.removed > 0 { parts.append("deleting \(countText(report.removed, "key"))") }
-        if !report.setBuckets.isEmpty { parts.append("setting the properties of \(countText(report.setBuckets.count, "bucket"))") }
+        if !report.setBuckets.isEmpty {
+            parts.append("setting the properties of \(countText(report.setBuckets.count, "bucket"))")
+        }
         if let users = report.users?.added, !users.isEmpty { parts.append("adding \(countText(users.count, "user"))") }
         return "the restore stopped after " + parts.joined(separator: " and ")
     }

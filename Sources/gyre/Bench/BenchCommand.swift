@@ -122,7 +122,9 @@ struct BenchCommand: AsyncParsableCommand {
     var clean = false
     @Flag(help: "Do not check whether --bucket has other data under the names key0, key1, ...")
     var overwrite = false
-    @Option(help: ArgumentHelp("Also write the results to this file as JSON.", valueName: "file"), completion: .file(), transform: HomePath.expanded)
+    @Option(
+        help: ArgumentHelp("Also write the results to this file as JSON.", valueName: "file"), completion: .file(),
+        transform: HomePath.expanded)
     var out: String?
     @Option(
         help: ArgumentHelp(

@@ -31,7 +31,8 @@ extension BenchCommand {
         await client.close()
         guard let foreignKey else { return }
         throw CommandFailure(
-            .usage, "\(foreignKey) in bucket \(self.bucket) was not written by a benchmark, so nothing was changed; \(remedy)")
+            .usage,
+            "\(foreignKey) in bucket \(self.bucket) was not written by a benchmark, so nothing was changed; \(remedy)")
     }
 
     private func firstForeignKey(_ settings: BenchSettings, _ client: GyreClient) async throws(GyreError) -> String? {
@@ -46,7 +47,9 @@ extension BenchCommand {
             let page = try await client.keys(bucket: self.bucket, prefix: ByteBuffer(string: prefix), cursor: cursor)
             let keys = page.names.map { String(buffer: $0) }.filter { self.mayWrite($0, prefix: prefix) }
             for start in stride(from: 0, to: keys.count, by: Self.readsAtOnce) {
-                for (key, result) in await client.get(bucket: self.bucket, keys: keys[start...].prefix(Self.readsAtOnce)) {
+                for (key, result) in await client.get(
+                    bucket: self.bucket, keys: keys[start...].prefix(Self.readsAtOnce))
+                {
                     let found = try result.get()
                     guard found.siblings.allSatisfy(isOwn) else { return key }
                 }

@@ -25,7 +25,9 @@ struct CertsCommand: AsyncParsableCommand {
 
 /// Where the certificates are, and for how long new ones hold.
 struct CertsOptions: ParsableArguments {
-    @Option(help: "Directory for the certificate files. Default: certs.", completion: .directory, transform: HomePath.expanded) var dir = "certs"
+    @Option(
+        help: "Directory for the certificate files. Default: certs.", completion: .directory,
+        transform: HomePath.expanded) var dir = "certs"
     @Flag(help: "Print the result or error as JSON.") var json = false
 
     /// The directory.

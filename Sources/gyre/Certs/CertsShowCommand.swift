@@ -9,7 +9,9 @@ struct CertsShowCommand: AsyncParsableCommand {
         abstract: "Show the subject, hosts, issuer and expiry of certificates.")
 
     @Flag(help: "Print the result or error as JSON.") var json = false
-    @Argument(help: "Certificate files. Private key files are skipped.", completion: .file(extensions: ["pem"]), transform: HomePath.expanded)
+    @Argument(
+        help: "Certificate files. Private key files are skipped.", completion: .file(extensions: ["pem"]),
+        transform: HomePath.expanded)
     var files: [String]
 
     func run() async throws {

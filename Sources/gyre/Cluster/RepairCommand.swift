@@ -49,7 +49,8 @@ struct RepairCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in
             if let text = self.cancel {
                 let stopped = try await client.cancelRepair(try RepairID(text: text))
-                return self.print(RepairReceipt(stopped, await client.details(of: stopped), wasStopped: !stopped.isOver))
+                return self.print(
+                    RepairReceipt(stopped, await client.details(of: stopped), wasStopped: !stopped.isOver))
             }
             if let text = self.watch {
                 let progress = try await client.repairProgress(try RepairID(text: text))
@@ -129,7 +130,9 @@ struct RepairCommand: AsyncParsableCommand {
 
     private func failure(_ error: GyreError, after progress: RepairProgress) -> GyreError {
         guard !self.dryRun else { return error }
-        return error.after("\(countText(progress.keysRepaired, "key was", "keys were")) repaired so far", remedy: "run 'gyre repair' again")
+        return error.after(
+            "\(countText(progress.keysRepaired, "key was", "keys were")) repaired so far",
+            remedy: "run 'gyre repair' again")
     }
 
     private func print(_ receipt: RepairReceipt) {

@@ -68,7 +68,8 @@ struct ReplicasCommand: AsyncParsableCommand {
             }
             guard !self.wait || today == count else {
                 throw CommandFailure(
-                    .quorumMissed, "N is \(today) instead of \(count), because another client changed it concurrently", mayHaveHappened: true)
+                    .quorumMissed, "N is \(today) instead of \(count), because another client changed it concurrently",
+                    mayHaveHappened: true)
             }
             let isDone = self.wait || plan == nil && today == count
             guard self.cluster.json else {

@@ -9,6 +9,7 @@ import GyreMembership
 import GyreMessages
 import GyreMetrics
 import GyreReports
+import GyreSecurity
 import GyreServer
 import GyreTracing
 import Logging

@@ -9,7 +9,8 @@ enum ServePaths {
         let path = HomePath.dataDirectory(setting)
         guard path.hasPrefix("~") else { return path }
         guard HomePath.hasStore(path) else {
-            throw CommandFailure(.usage, "cannot find the home directory in \(path); give the full path of the data directory")
+            throw CommandFailure(
+                .usage, "cannot find the home directory in \(path); give the full path of the data directory")
         }
         StandardStreams.writeError(
             "gyre: warning: using the existing store in ./\(path), which is relative to the working directory; "
@@ -29,10 +30,12 @@ enum ServePaths {
         }
         guard let reason = self.obstacle(existing, W_OK | X_OK) else { return }
         guard existing != path else {
-            throw CommandFailure(.inputOutput, "cannot use \(path): \(reason); make the data directory writable for this user")
+            throw CommandFailure(
+                .inputOutput, "cannot use \(path): \(reason); make the data directory writable for this user")
         }
         // A service manager may create the directory just before it starts the node.
-        StandardStreams.writeError("gyre: warning: this user cannot create \(path): \(reason); create it before you start the node")
+        StandardStreams.writeError(
+            "gyre: warning: this user cannot create \(path): \(reason); create it before you start the node")
     }
 
     /// Fails if a node could not append to the file at `path`. `created` is a directory that the node creates first.

@@ -59,7 +59,10 @@ struct TLSServeFlags: ParsableArguments {
                     + "and 'gyre certs node NAME'"
             )
         }
-        var result = TLSSettings(CertificateFiles(certificate: HomePath.expanded(certificate), key: HomePath.expanded(key), authorities: HomePath.expanded(authorities)))
+        var result = TLSSettings(
+            CertificateFiles(
+                certificate: HomePath.expanded(certificate), key: HomePath.expanded(key),
+                authorities: HomePath.expanded(authorities)))
         result.mode = mode ?? .require
         return result
     }

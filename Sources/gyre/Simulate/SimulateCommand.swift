@@ -59,7 +59,9 @@ struct SimulateCommand: AsyncParsableCommand {
     )
     var format: UInt16?
 
-    @Option(help: "Run the scenario in this text file instead of random runs.", completion: .file(), transform: HomePath.expanded)
+    @Option(
+        help: "Run the scenario in this text file instead of random runs.", completion: .file(),
+        transform: HomePath.expanded)
     var scenario: String?
 
     @Flag(help: "With --scenario: replace the expected results in the file with the actual results.")

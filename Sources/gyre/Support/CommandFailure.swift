@@ -41,7 +41,8 @@ func reportingFailures(json: Bool, _ body: () async throws -> Void) async throws
         StandardStreams.writeError("gyre: \(failure.message)")
         if json {
             let word = failure.code == .usage ? "badRequest" : failure.code == .inputOutput ? "inputOutput" : "failed"
-            StandardStreams.writeLine(JSONText.failure(word, failure.message, mayHaveHappened: failure.mayHaveHappened).line)
+            StandardStreams.writeLine(
+                JSONText.failure(word, failure.message, mayHaveHappened: failure.mayHaveHappened).line)
         }
         throw failure.code
     } catch let error as GyreError {

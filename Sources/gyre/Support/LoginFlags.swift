@@ -8,7 +8,9 @@ struct LoginFlags: ParsableArguments {
             "User to authenticate as. The secret comes from --secret-file, GYRE_SECRET or a prompt. Default: GYRE_USER."
     )
     var user: String?
-    @Option(help: "File whose first line is the user's secret. Default: GYRE_SECRET_FILE.", completion: .file(), transform: HomePath.expanded)
+    @Option(
+        help: "File whose first line is the user's secret. Default: GYRE_SECRET_FILE.", completion: .file(),
+        transform: HomePath.expanded)
     var secretFile: String?
 
     /// The user that the flag or the environment names.

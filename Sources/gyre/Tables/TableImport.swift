@@ -68,7 +68,8 @@ struct TableImport {
                     + "command again to import the rest"
             )
             guard !command.dryRun else { throw error }
-            throw partialFailure(error, after: "the import stopped after writing at least \(countText(tally[.written], "key"))")
+            throw partialFailure(
+                error, after: "the import stopped after writing at least \(countText(tally[.written], "key"))")
         }
         meter.end()
         try work.report(tally, failures)

@@ -48,7 +48,8 @@ struct LocalNode {
         self.address = listen.flatMap {
             $0.port == 0 ? nil : PeerAddress(host: isEverywhere ? standard.host : $0.host, port: $0.port)
         }
-        self.authorities = setting("tls").flatMap(SwitchText.value) == false ? nil : setting("tls-ca").map(HomePath.expanded)
+        self.authorities =
+            setting("tls").flatMap(SwitchText.value) == false ? nil : setting("tls-ca").map(HomePath.expanded)
     }
 
     /// Connects to its socket, and returns 0 or the `errno` of that.

@@ -146,7 +146,9 @@ final class KeyCopier {
             tally.add(item.key, .failed, reason: failure)
             return
         }
-        if writes, item.outcome == .written || item.outcome == .deleted { self.changeCount = (self.changeCount ?? 0) + 1 }
+        if writes, item.outcome == .written || item.outcome == .deleted {
+            self.changeCount = (self.changeCount ?? 0) + 1
+        }
         if item.outcome == .conflict {
             self.outstanding[item.key] = item.copied == nil ? .conflict : .superseded
         } else if !self.outstanding.isEmpty {

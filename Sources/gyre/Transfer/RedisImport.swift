@@ -29,9 +29,12 @@ struct RedisImportOptions: ParsableArguments {
         help: "File with the CA certificates used to verify a rediss:// server. Default: the system's CAs.",
         completion: .file(), transform: HomePath.expanded)
     var sourceCa: String?
-    @Option(help: "File with the client certificate to present to a rediss:// server.", completion: .file(), transform: HomePath.expanded)
+    @Option(
+        help: "File with the client certificate to present to a rediss:// server.", completion: .file(),
+        transform: HomePath.expanded)
     var sourceCert: String?
-    @Option(help: "File with the private key for --source-cert.", completion: .file(), transform: HomePath.expanded) var sourceKey: String?
+    @Option(help: "File with the private key for --source-cert.", completion: .file(), transform: HomePath.expanded)
+    var sourceKey: String?
 
     var tls: TLSOptions { TLSOptions(authorities: self.sourceCa, certificate: self.sourceCert, key: self.sourceKey) }
     var needsServer: Bool { self.follow || self.scan || self.tls != TLSOptions() }

@@ -189,6 +189,7 @@ def test_following_spares_what_clients_write_and_ends_with_its_server(gyre, ours
         redis_server(port=theirs.port)
         process.wait_for_exit()
         assert "restarted" in process.log() and ours("GET", "kept") == b"1", process.log()
+        assert "the import stopped after changing at least " in process.log()
 
 
 def test_a_hosted_server_is_scanned(cluster, gyre, ours, redis_server):
