@@ -45,8 +45,8 @@ enum ServePaths {
         let reason: String?
         if let type = self.fileType(path) {
             reason = type == S_IFDIR ? "it is a directory" : self.obstacle(path, W_OK)
-        } else if self.fileType(parent) == nil, let created, (created + "/").hasPrefix(parent + "/") {
-            reason = nil
+        } else if self.fileType(parent) == nil, created == parent || created == parent + "/" {
+            reason = self.obstacle(Directories.parent(of: parent), F_OK)
         } else {
             reason = self.obstacle(parent + "/.", W_OK | X_OK)
         }

@@ -45,5 +45,5 @@ def test_check_refuses_paths_that_a_start_would_refuse(tmp_path):
     for flag in ("--audit", "--trace-file"):
         for path in (".", "file/log", "missing/log"):
             assert flag in gyre(*check, "--data=data", f"{flag}={path}", cwd=tmp_path, code=74).stderr
-    assert gyre(*check, "--data=new/data", "--audit=new/data/audit.log", "--trace-file=file", cwd=tmp_path).output == "ok\n"
+    assert gyre(*check, "--data=new", "--audit=new/audit.log", "--trace-file=file", cwd=tmp_path).output == "ok\n"
     assert {path.name for path in tmp_path.iterdir()} == {"file", "link"}
