@@ -72,6 +72,8 @@ package final class GyreServer: Sendable {
         if let most = options.memoryMax { limits.memoryMax = most }
         limits.runsScripts = options.runsScripts
         limits.requestBytesMax = min(limits.requestBytesMax, limits.memoryMax / 2)
+        // A single pipeline must pause before it reaches the limit at which requests are refused.
+        limits.requestBytesPause = min(limits.requestBytesPause, limits.memoryMax / 4)
         log.info(
             "client connection limit set",
             metadata: ["clients": "\(limits.connectionsMax)", "open_files": "\(OpenFiles.most)"])

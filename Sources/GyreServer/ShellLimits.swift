@@ -19,7 +19,7 @@ package struct ShellLimits: Sendable {
     /// How long a client whose answers wait may take none of them; then the connection is closed. Long, since a client that is busy
     /// with one answer may be right, and what waits is bounded.
     package var clientStallTimeout = TimeSpan.seconds(60)
-    /// From this many bytes of answers on, not taken or likely to come, no more requests are read.
+    /// From this many bytes of answers on, not taken or likely to come, no more requests are run.
     package var clientOutputPauseBytes = 4 << 20
     /// Bytes to a peer that did not leave yet; beyond, messages are dropped, which the node's deadlines notice.
     package var peerOutputBytesMax = 32 << 20
@@ -27,6 +27,8 @@ package struct ShellLimits: Sendable {
     package var resp = ParserLimits()
     /// How long a Redis client may leave a command unfinished without a further byte; then its connection is closed.
     package var respCommandTimeout = TimeSpan.seconds(30)
+    /// How long a Redis client whose backlog is full may read no reply before the rest of its pipeline is refused.
+    package var respBacklogTimeout = TimeSpan.seconds(2)
     /// How long a Redis client that says no more is still answered what it asked before.
     package var respFarewell = TimeSpan.seconds(60)
     /// The deadline of what a Redis client asks, which its protocol does not carry.

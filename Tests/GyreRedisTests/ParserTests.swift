@@ -54,7 +54,7 @@ struct ParserTests {
             "quotes that are not closed", "PING\r\nSET \"a\r\n", [["PING"]], error: "unbalanced quotes in request"),
         ParserCase("bytes behind a quote", "SET \"a\"b\r\n", [], error: "unbalanced quotes in request"),
         ParserCase("a count that is no number", "*x\r\n", [], error: "invalid multibulk length"),
-        ParserCase("a count above the limit", "*65537\r\n", [], error: "invalid multibulk length"),
+        ParserCase("a count above the limit", "*1048577\r\n", [], error: "invalid multibulk length"),
         ParserCase("a count that overflows", "*99999999999999999999\r\n", [], error: "invalid multibulk length"),
         ParserCase(
             "a count without an end", "*" + String(repeating: "0", count: 15) + String(repeating: "0", count: 40), [],
@@ -113,7 +113,7 @@ struct ParserTests {
         #expect(parsed([[UInt8](repeating: 65, count: 50)], limits: limits).error == "too big inline request")
         #expect(parsed([[UInt8](repeating: 65, count: 49)], limits: limits).error == nil)
         var parser = CommandParser()
-        parser.append(ByteBuffer(string: "*65536\r\n$16777216\r\nabc"))
+        parser.append(ByteBuffer(string: "*1048576\r\n$16777216\r\nabc"))
         #expect(try !parser.next())
         #expect(parser.bytesHeld < 100)
     }

@@ -4,7 +4,7 @@ package import NIOCore
 /// What a Redis client may send at most; checked before memory is reserved.
 package struct ParserLimits: Sendable {
     /// The most arguments of one command, its name included.
-    package var argumentsMax = 65_536
+    package var argumentsMax = 1 << 20
     /// The longest argument in bytes. Above what a value may have, so that a value that is a little too long gets an answer.
     package var bulkBytesMax = 40 << 20
     /// The most bytes of one command.
@@ -53,6 +53,9 @@ package struct CommandParser {
 
     /// Bytes that were received and belong to no command that was consumed.
     package var bytesHeld: Int { mutating get { self.buffer.readableBytes } }
+
+    /// The memory for the positions of the arguments that were found so far. It can exceed `bytesHeld`.
+    package var indexBytes: Int { mutating get { self.places.count * MemoryLayout<(Int, Int)>.stride } }
 
     /// Takes bytes in.
     package mutating func append(_ bytes: ByteBuffer) {

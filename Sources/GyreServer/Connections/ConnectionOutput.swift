@@ -205,9 +205,22 @@ protocol AnsweringConnection: ChannelHandler {
     func receive(_ bytes: ByteBuffer)
     /// Reads what was received.
     func readOn()
+    /// Decides whether the socket is read. Called when a pause begins or ends, and whenever one could have ended.
+    func regulateInput()
+    /// A number that grows while the client is still sending a pipeline, and so cannot be expected to read.
+    var inputProgress: Int { get }
 }
 
 extension AnsweringConnection {
+    func regulateInput() { self.setAutoRead(!self.isReadingPaused) }
+
+    var inputProgress: Int { 0 }
+
+    func setAutoRead(_ isOn: Bool) {
+        // This fails only if the channel is closed.
+        try? self.context?.channel.syncOptions?.setOption(.autoRead, value: isOn)
+    }
+
     /// Has the output of this turn written at its end.
     func announceOutput() {
         if self.output.announce() { self.shell.markDirty(self.caller) }
@@ -305,26 +318,27 @@ extension AnsweringConnection {
         }
     }
 
-    /// Leaves what the client sends in the socket.
+    /// Starts no further request until `resumeReading` finds room for one.
     func pauseReading() {
         guard !self.isReadingPaused else { return }
         self.isReadingPaused = true
-        try? self.context?.channel.syncOptions?.setOption(.autoRead, value: false)
+        self.regulateInput()
         if let context = self.context, self.waitsForReader { self.watchOutput(context) }
     }
 
     /// Whether nothing goes on until the other side takes answers.
-    private var waitsForReader: Bool {
+    var waitsForReader: Bool {
         self.isReadingPaused && self.output.looksToCome > 0 || !self.isWritable || self.output.hasQueue
     }
 
     /// Reads on, if there is room again.
     func resumeReading() {
-        guard self.isReadingPaused, !self.isClosing, self.hasRoom else { return }
+        guard self.isReadingPaused, !self.isClosing else { return }
+        guard self.hasRoom else { return self.regulateInput() }
         self.isReadingPaused = false
         self.shell.readClock()
         self.readOn()
-        if !self.isReadingPaused { try? self.context?.channel.syncOptions?.setOption(.autoRead, value: true) }
+        if !self.isReadingPaused { self.regulateInput() }
     }
 
     /// Closes the connection when the other side takes none of the answers that wait for it.
@@ -336,7 +350,7 @@ extension AnsweringConnection {
             guard let self, let context = self.context else { return nil }
             let pending = context.pendingBytes
             guard pending > 0, self.isClosing || self.waitsForReader else { return nil }
-            return self.output.handedBytes - pending
+            return self.output.handedBytes - pending + self.inputProgress
         } onStall: { [weak self] in
             guard let self, let context = self.context else { return }
             self.shell.counters.slowReaders += 1

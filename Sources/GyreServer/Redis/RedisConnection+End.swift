@@ -13,10 +13,11 @@ extension RedisConnection {
     /// again grows no more, and stays.
     func chargeCommands() {
         let (held, before) = (self.parser.bytesHeld, self.unparsed.bytes)
-        let bytes = held > Self.commandBytesFree ? held : 0
+        let bytes = held > Self.commandBytesFree ? held + self.parser.indexBytes : 0
         guard bytes != before else { return }
         self.unparsed.bytes = bytes
-        guard bytes > 0, self.shell.requests.bytes > self.shell.requests.most, !self.isReadingPaused else { return }
+        guard bytes > 0, self.shell.requests.bytes > self.shell.requests.most else { return }
+        guard !self.isReadingPaused || self.overflow != nil else { return }
         self.shell.counters.record(.other, .overloaded, took: .zero)
         self.client.reply(.overloaded)
         self.endAfterReplies()
@@ -54,6 +55,7 @@ extension RedisConnection {
     func endAfterReplies() {
         self.isClosing = true
         self.parser = CommandParser(limits: self.shell.limits.resp)
+        self.backlog.removeAll()
         self.chargeCommands()
         self.announceOutput()
         self.client.leave()

@@ -31,7 +31,14 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     private(set) var context: ChannelHandlerContext?
     var output = ConnectionOutput()
     var isClosing = false
+    /// Whether no further command is parsed for now.
     var isReadingPaused = false
+    /// Whether the socket is read, which can continue while `isReadingPaused`.
+    var isReceiving = true
+    /// The input that follows the parser's. It is empty unless `isReadingPaused`.
+    var backlog: InputBacklog
+    var backlogWatch: StallWatch?
+    var overflow: Overflow?
     /// For commands that are not whole or not begun.
     var unparsed: Reservation
     /// Bytes that came from the client.
@@ -59,6 +66,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         (self.id, self.number, self.shell) = (id, number, shell)
         self.parser = CommandParser(limits: shell.limits.resp)
         self.unparsed = Reservation(in: shell.requests)
+        self.backlog = InputBacklog(in: shell.memory)
     }
 
     var caller: Caller { .resp(self) }
@@ -95,6 +103,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         self.farewell?.cancel()
         self.client.disconnect()
         self.unparsed.bytes = 0
+        self.backlog.removeAll()
         self.forgetMemory()
         self.shell.changeCallers { $0.remove(self.id) }
         context.fireChannelInactive()
@@ -107,8 +116,11 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         self.shell.readClock()
         self.shell.counters.receivedBytes &+= UInt64(bytes.readableBytes)
         self.receivedBytes &+= bytes.readableBytes
+        guard !self.isReadingPaused, self.backlog.bytes == 0 else {
+            self.backlog.append(bytes)
+            return self.regulateInput()
+        }
         self.parser.append(bytes)
-        guard !self.isReadingPaused else { return self.chargeCommands() }
         let beginsCommand = self.parser.bytesHeld == bytes.readableBytes
         self.readOn()
         self.noteInput(bytes.readableBytes, beginsCommand: beginsCommand)
@@ -181,7 +193,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         let client = self.client
         let pending = client.pendingCount
         guard !client.isHeldUp, !self.waitsForTurn, pending < self.shell.limits.requestsInFlightMax, self.isWritable,
-            self.context != nil
+            self.context != nil, self.overflow == nil
         else { return false }
         let (outputBytes, room) = (self.output.unsentBytes, self.shell.answerRoom)
         if pending == 0 { return outputBytes < max(room, 1) }
@@ -204,6 +216,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
             while !self.isClosing {
                 guard self.hasRoom else { return self.pauseReading() }
                 guard try self.parser.next() else {
+                    if self.refillParser() { continue }
                     return self.isInputClosed ? self.endAfterReplies() : self.watchCommand()
                 }
                 self.runCommand()
@@ -214,7 +227,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         }
     }
 
-    private func readOnLater() {
+    func readOnLater() {
         self.waitsForTurn = true
         self.shell.goOnLater {
             self.waitsForTurn = false
