@@ -40,6 +40,8 @@ final class CollectionCache {
     private var known: [ObjectName: Known] = [:]
     private var bytes = 0
     private var reservation: Reservation
+    /// The memory of the long records that wait to be decoded.
+    private var undecoded: Reservation
     private var sweptAt = Instant.start
     /// The large collection that was last evicted for lack of room, until it is cached again.
     private(set) var lastEvicted: ObjectName?
@@ -51,6 +53,7 @@ final class CollectionCache {
     init(_ store: any Store, _ memory: any Memory, _ timeouts: Timeouts) {
         (self.store, self.timeouts, self.bytesMax) = (store, timeouts, memory.most / 2)
         self.reservation = Reservation(in: memory)
+        self.undecoded = Reservation(in: memory)
         self.loader = CollectionLoader(store)
     }
 
@@ -133,7 +136,7 @@ final class CollectionCache {
                     $0.collectionKind != nil || $0.isStringJournal
                 }) ?? false
             {
-                return self.load(response, get, from: before.take(), then: then)
+                return self.load(record, get, from: before.take(), then: then)
             }
             if let old = before?.collection, case .found(let record) = response, old.all.bytes > Self.quickBytes,
                 Siblings(journal: record)?.versions.first?.journal?.name != old.mark.name
@@ -193,18 +196,28 @@ final class CollectionCache {
 
     /// Decodes a long record aside.
     private func load(
-        _ response: ClientResponse, _ get: GetRequest, from before: CachedJournal?, then: @escaping Reader
+        _ record: ByteBuffer, _ get: GetRequest, from before: CachedJournal?, then: @escaping Reader
     ) {
+        let bytes = record.readableBytes
+        // The first record is always accepted, so that a node without free memory can still drain a queue.
+        if self.undecoded.bytes == 0 {
+            self.undecoded.bytes = bytes
+        } else if !self.undecoded.grow(by: bytes) {
+            return then(.failure(.overloaded))
+        }
         let began = self.store.instant
         let limits = self.store.collectionLimits(in: get.name.bucket)
         self.store.doAside { [now = self.store.clusterTime] in
             Result { () throws(Failure) in
-                var key = try KeyState(response, get.name, at: now) { before?.following($0) ?? CachedJournal($0) }
+                var key = try KeyState(.found(record: record), get.name, at: now) {
+                    before?.following($0) ?? CachedJournal($0)
+                }
                 key.lock = get.lock
                 key.limits = limits
                 return key
             }
         } then: { result in
+            self.undecoded.bytes -= bytes
             if let old = before?.collection { self.discard(old) }
             self.set(get.name, to: (try? result.get())?.cachedJournal)
             guard case .success(let key) = result else { return then(result) }

@@ -11,8 +11,24 @@ extension Execution {
         if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
             return self.end(.failed(.clocksDisagree))
         }
-        if self.way != .unlocked { self.transaction.allowReserve() }
+        if self.way != .unlocked {
+            guard self.reserveWrites() else { return self.endAfterValidation(.failed(.overloaded)) }
+            self.transaction.allowReserve()
+        }
         if !self.preparesLists(then: self.write) { self.write() }
+    }
+
+    /// Reserves memory for writes that are larger than their requests, such as that of `SETBIT` at a high offset.
+    ///
+    /// Any free memory suffices, so that a node with little memory can still change its largest values one at a time.
+    private func reserveWrites() -> Bool {
+        let written = self.transaction.measureWrites()
+        guard written > Reservation.freeBytes else { return true }
+        let more = self.jobs.reduce(written - self.reservation.bytes) { $0 - $1.work.requestBytes }
+        guard more > Reservation.freeBytes else { return true }
+        guard self.executor.memory.left > 0 else { return false }
+        self.reservation.bytes += more
+        return true
     }
 
     private func write() {

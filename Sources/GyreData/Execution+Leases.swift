@@ -15,12 +15,26 @@ extension Execution {
         self.interruptStalledRead(at: now)
     }
 
+    /// Runs a task of paused work on another thread, and renews the locks until the work resumes.
+    package func resume<Value: Sendable>(
+        afterBackgroundTask task: @escaping @Sendable () -> Value, keep: @escaping (Value) -> Void
+    ) {
+        self.keepLocksWhilePaused()
+        // The task cannot report progress, so its locks are renewed for three times as long as those of stuck work.
+        self.forwardAt = self.executor.store.instant.advanced(by: Self.stuckAfter * 2)
+        self.executor.store.doAside(task) { value in
+            self.forwardAt = self.executor.store.instant
+            keep(value)
+            self.resume()
+        }
+    }
+
     /// The node itself refuses the write of a lock that has run out.
     func commitOnlyKey() {
         let began = self.executor.store.instant
         let key = self.transaction.keys[0]
         let isPut = key.isChanged && key.exists
-        if key.bytes > CollectionCache.quickBytes { self.keepLocksWhilePaused() }
+        if key.bytes > CollectionCache.quickBytes || key.hasManyChanges { self.keepLocksWhilePaused() }
         let id = self.locks.first?.id ?? self.executor.nextID()
         self.executor.cache.write(key, id, through: self.sender) { error in
             // A put that is done unlocks its key.

@@ -61,7 +61,7 @@ package final class Execution {
     weak var pendingRead: PendingRead?
     /// The leases that were granted, by the place of their key in `names`.
     var locks: [(place: Int, id: RequestID)] = []
-    private var reservation: Reservation
+    var reservation: Reservation
     /// What the large collections among its keys take in memory.
     private var journalBytes = 0
     /// The part of the reservation that is for what its keys have grown by.

@@ -12,6 +12,8 @@ package protocol Work: AnyObject {
     func finish(_ error: ExecutionError?)
     /// Whether it consists of independent commands. Like work that the executor has joined, it is atomic or fails.
     var isJoined: Bool { get }
+    /// The memory that is already reserved for its request, and that covers as many bytes of its writes.
+    var requestBytes: Int { get }
 }
 
 extension Work {
@@ -19,6 +21,8 @@ extension Work {
     package func restart() {}
     /// Most work is one command or one transaction of a client.
     package var isJoined: Bool { false }
+    /// By default, the execution reserves memory for all that the work writes.
+    package var requestBytes: Int { 0 }
 }
 
 /// How far `Work` has come.

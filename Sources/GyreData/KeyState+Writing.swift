@@ -19,6 +19,8 @@ extension KeyState {
     }
     var changedMembers: Collection? { self.hasOtherMembers ? self.members : nil }
     var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
+    /// Whether even a journal entry with only its changes takes too long to encode on the node's thread.
+    var hasManyChanges: Bool { self.members?.changeCount ?? 0 > 65_536 }
     /// How much of a full disk's reserve its write may use. Removing members is allowed over every protocol.
     private var diskNeed: DiskNeed {
         let hasShrunk = self.hasOtherMembers && !self.hasGrown
@@ -151,6 +153,7 @@ extension KeyState {
         listsHidden: Bool, _ wholeBytesMax: Int, removalTime: UInt64
     ) throws(KeyError) {
         guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
+        guard wholeBytesMax == .max || !self.hasManyChanges else { throw .deferred }
         members.see(self.context)
         let removalTime = removalTime - min(removalTime, Self.expiredMargin)
         if byRules,

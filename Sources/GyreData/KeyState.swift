@@ -167,6 +167,12 @@ package struct KeyState: Sendable {
     /// Returns `bytes` and `footprint`. It is `mutating` so that an element of an array is not copied for the call.
     mutating func measure() -> (bytes: Int, footprint: Int) { (self.bytes, self.footprint) }
 
+    /// Returns the `footprint` of a string that is written whole or of a collection that was replaced, and otherwise 0.
+    mutating func measureRewrite() -> Int {
+        let isWhole = self.kind == nil ? self.writtenRanges == nil : self.isReplaced
+        return isWhole && self.isChanged ? self.footprint : 0
+    }
+
     /// Names the value that was read: any write gives the key another stamp.
     package var stamp: Dot? {
         self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot

@@ -174,6 +174,13 @@ package struct Transaction: Sendable {
     /// Whether its keys have grown by more than one transaction writes. No further command should run then.
     package var isTooLarge: Bool { self.growth.bytes > TransactionLimits.bytesMax }
 
+    /// Estimates the memory that its writes take. A value that is written whole need not have grown.
+    mutating func measureWrites() -> Int {
+        var rewritten = 0
+        for place in self.keys.indices { rewritten += self.keys[place].measureRewrite() }
+        return max(rewritten, self.growth.footprint)
+    }
+
     /// Notes a command that may add data. A full disk refuses the transaction then.
     package mutating func noteAddition() { self.additions += 1 }
 

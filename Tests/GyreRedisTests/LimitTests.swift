@@ -53,6 +53,22 @@ struct LimitTests {
         try converse("LLEN l | SCARD s | ZCARD z | XPENDING x g -> :4 :2 :2 *4 :0 $-1 $-1 *-1", in: cluster)
     }
 
+    @Test(arguments: [
+        "SETBIT new 8000000 1", "SETRANGE new 1000000 x", "BITFIELD new SET u8 8000000 1", "SETBIT old 8000000 1",
+        "RENAME old new",
+    ])
+    func aWriteThatIsLargerThanItsRequestNeedsMemory(_ command: String) throws {
+        let cluster = try RedisCluster()
+        try converse("SETRANGE old 199999 x", in: cluster)
+        cluster.takeMemory(256 << 20, of: 0)
+        try converse("\(command) -> \(Self.overloaded)", in: cluster)
+        try converse("INCR a | \(command) | INCR b -> :1 \(Self.overloaded) :1", in: cluster)
+        #expect(try self.exec([command], in: cluster) == Self.overloaded)
+        try converse("EXISTS new | STRLEN old | SETBIT old 7 1 -> :0 :200000 :0", in: cluster)
+        cluster.takeMemory(-(256 << 20), of: 0)
+        try converse(command, in: cluster)
+    }
+
     @Test func blockedConsumersTakeTurnsInTheMemory() throws {
         let cluster = try RedisCluster()
         let consumers = (0..<12).map { _ in cluster.connect() }
@@ -173,6 +189,25 @@ struct LimitTests {
         #expect(!long.isAnswered)
         try converse("INCR a -> :2801", in: cluster, on: rival)
         #expect(try cluster.ask(long, []).hasSuffix(":2799 :2800"))
+    }
+
+    @Test func aCommandWithVeryManyArgumentsKeepsItsPlace() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        let connection = cluster.connect()
+        func run(_ head: [String]) {
+            let words = head.map { ByteBuffer(string: $0) } + repeatElement(ByteBuffer(string: "b"), count: 65_537)
+            connection.client.run(CommandTable.find(Keyword(words[0])), Arguments(words))
+        }
+        try converse("SADD s a b | MULTI | SADD s c", in: cluster, on: connection)
+        run(["SREM", "s"])
+        try converse("SADD s b | EXEC -> +QUEUED +QUEUED *3 :1 :1 :1", in: cluster, on: connection)
+        run(["SREM", "s"])
+        try converse("SADD s d | SMEMBERS s -> :1 :1 *3 $1 a $1 c $1 d", in: cluster, on: connection)
+        for command in ["SUNION", "SUBSCRIBE"] {
+            run([command])
+            #expect(connection.take() == "-TOOLARGE this command can name at most 65536 keys or channels")
+        }
+        #expect(cluster.memory(of: 0) == 0)
     }
 
     @Test func commandsOfOneKeyStayInOrderAcrossTurns() throws {

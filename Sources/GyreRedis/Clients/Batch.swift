@@ -39,6 +39,8 @@ final class Batch: Work {
     /// Whether scripts have run since the execution last reserved memory for the growth of the transaction.
     private var hasUnreservedGrowth = false
     private var replies: [Reply] = []
+    /// The result of the next part, if that has run on another thread.
+    private var background: BackgroundResult?
     /// The reply in place of all, where nothing is written.
     private var refusal: Reply?
     /// For the replies.
@@ -179,7 +181,13 @@ final class Batch: Work {
         let reply: Reply
         switch self.parts[self.replies.count] {
         case .command(let command, let arguments, let names):
-            reply = command.apply(arguments, on: names, in: &transaction)
+            if arguments.count <= BackgroundResult.foregroundArgumentsMax {
+                reply = command.apply(arguments, on: names, in: &transaction)
+            } else if let result = self.background.take() {
+                reply = result.apply(to: &transaction)
+            } else {
+                return BackgroundResult.compute(command, arguments, on: names) { self.background = $0 }
+            }
             guard transaction.missing.isEmpty else { return .paused(self.readMissing) }
             // A limit is nothing that a client of Redis expects of one command, so none takes effect.
             if reply.isFailure { return self.abandon(reply) }
@@ -257,6 +265,7 @@ final class Batch: Work {
     func restart() {
         for call in self.calls { call.tracked?.forget() }
         self.replies = []
+        self.background = nil
         self.refusal = nil
         self.scriptsRun = 0
         self.hasUnreservedGrowth = false

@@ -19,6 +19,7 @@ final class CommandWork: Work {
     private var handler: ((inout Transaction) -> Reply)?
     private var reservation: ReplyReservation
     private var tracked: TrackedCall?
+    private var background: BackgroundResult?
 
     private init(
         _ command: Command, _ arguments: Arguments, _ names: [ObjectName], _ watch: Watch?, _ memory: any Memory,
@@ -44,12 +45,18 @@ final class CommandWork: Work {
         service.executor.run(work, on: names, locks ? work.mode.subtracting(.readOnly).union(.exclusive) : work.mode)
     }
 
+    var requestBytes: Int { self.arguments.keptBytes }
+
     func apply(to transaction: inout Transaction) -> Progress {
+        if self.arguments.count > BackgroundResult.foregroundArgumentsMax, self.handler == nil, self.background == nil {
+            return BackgroundResult.compute(self.command, self.arguments, on: self.names) { self.background = $0 }
+        }
         let isRead = self.mode.contains(.readOnly)
         if isRead { self.watch?.observe(transaction.keys) }
         transaction.bind(self.names)
         let outcome = self.reservation.run(in: &transaction, isWrite: !isRead) { transaction in
-            self.handler?(&transaction) ?? self.command.apply(self.arguments, on: self.names, in: &transaction)
+            if let result = self.background.take() { return result.apply(to: &transaction) }
+            return self.handler?(&transaction) ?? self.command.apply(self.arguments, on: self.names, in: &transaction)
         }
         switch outcome {
         case .kept(let reply), .refused(let reply, _): self.reply = reply

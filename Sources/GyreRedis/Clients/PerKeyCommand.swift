@@ -88,7 +88,11 @@ final class PerKeyCommand {
                     self.release()
                     fanout.stop()
                 }
-                fanout.end(bytes: bytes)
+                // Cached keys are answered at once, so a long list of them would never let other clients run.
+                guard part >= TransactionLimits.keysMax, self.client.service.host.isTurnOver else {
+                    return fanout.end(bytes: bytes)
+                }
+                self.client.service.host.goOnLater { fanout.end(bytes: bytes) }
             }
         } finish: {
             let reply =

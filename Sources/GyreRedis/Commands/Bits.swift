@@ -86,7 +86,7 @@ enum Bits {
         // A key is gone through once, however often it is named.
         var sources: [ObjectName: (string: ByteBuffer, times: Int)] = [:]
         for key in 1..<transaction.count {
-            let string = try transaction[key].string() ?? ByteBuffer()
+            let string = try sources[transaction[key].name]?.string ?? transaction[key].string() ?? ByteBuffer()
             sources[transaction[key].name, default: (string, 0)].times += 1
         }
         let (lengths, isAnd, isOr) = (sources.values.map(\.string.readableBytes), operation == "AND", operation == "OR")

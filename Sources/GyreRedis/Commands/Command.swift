@@ -62,6 +62,8 @@ package final class Command: Sendable {
 
     /// The longest argument, other than the value of a key. Messages and list elements must fit into smaller frames.
     private static let argumentBytesMax = 16 << 20
+    /// The most keys or channels of a command that cannot run key by key. Each takes far more memory than its name.
+    private static let namesMax = 65_536
 
     /// Checks its arguments, and then reads and changes the keys of its command. It is the same alone, in `MULTI` and in a script.
     typealias DataHandler = @Sendable (Arguments, inout Transaction) throws -> Reply
@@ -134,8 +136,15 @@ package final class Command: Sendable {
     /// Whether that many arguments may be right.
     func accepts(_ count: Int) -> Bool { self.arity < 0 ? count >= -self.arity : count == self.arity }
 
-    /// Refuses an argument that the parser accepts only because it might have been the value of a key.
+    /// Refuses an argument that the parser accepts only because it might have been the value of a key, and too many keys
+    /// or channels.
     func checkLengths(of arguments: Arguments) throws(ReplyError) {
+        if arguments.count > Self.namesMax, !self.flags.contains(.perKey) {
+            let count = self.flags.contains(.pubSub) ? arguments.count - 1 : self.keys.positions(in: arguments).count
+            guard count <= Self.namesMax else {
+                throw ReplyError(limit: "TOOLARGE this command can name at most \(Self.namesMax) keys or channels")
+            }
+        }
         guard arguments.bytes > Self.argumentBytesMax, !self.flags.contains(.storesArgument),
             arguments.from(1).contains(where: { $0.readableBytes > Self.argumentBytesMax })
         else { return }

@@ -81,11 +81,18 @@ package enum CommandTable {
         case ("COUNT", _): return .count(Self.all.count)
         case ("DOCS", _): return .map([])
         case ("LIST", _): return .array(try Self.listed(arguments).map { .text($0) })
-        case ("INFO", _): return .array(arguments.from(2).map { Self.find(Keyword($0)).map(Self.description) ?? .null })
+        case ("INFO", _): return Self.descriptions(of: arguments.from(2).map { Keyword($0) })
         case ("GETKEYS", 3...): return .bulks(try Self.keys(of: Arguments(arguments.from(2))))
         case ("GETKEYSANDFLAGS", 3...): return try Self.keysAndFlags(of: Arguments(arguments.from(2)))
         default: throw ReplyError.subcommand(arguments)
         }
+    }
+
+    /// Repeated names share one description, which is a hundred times as large as the name.
+    private static func descriptions(of names: [Keyword]) -> Reply {
+        var known: [Keyword: Reply] = [:]
+        for name in names where known[name] == nil { known[name] = Self.find(name).map(Self.description) }
+        return .array(names.map { known[$0] ?? .null })
     }
 
     private static func listed(_ arguments: Arguments) throws -> [String] {

@@ -152,6 +152,7 @@ struct Sort {
     {
         try self.charge(patterns.count * elements.count * 64)
         var (values, missing) = ([ByteBuffer?](), Set<ObjectName>())
+        var strings = StringReader()
         for element in elements {
             for pattern in patterns {
                 guard case .key(let prefix, let suffix, let field) = pattern else {
@@ -169,7 +170,11 @@ struct Sort {
                     throw ReplyError(limit: "TOOLARGE SORT can read at most \(TransactionLimits.keysMax) keys")
                 }
                 do {
-                    values.append(try field.map { try found?.member($0, .hash) } ?? found?.string())
+                    if let field {
+                        values.append(try found?.member(field, .hash))
+                    } else {
+                        values.append(try found.flatMap { try strings.read($0) })
+                    }
                 } catch KeyError.wrongType { values.append(nil) }
             }
         }

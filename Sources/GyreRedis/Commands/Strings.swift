@@ -48,7 +48,8 @@ enum Strings {
         Command(
             "mget", arity: -2, [.readOnly, .fast, .perKey], keys: .all, plain: Self.plainGet,
             handler: .data { _, transaction in
-                .array((0..<transaction.count).map { .value(try? transaction[$0].string()) })
+                var strings = StringReader()
+                return .array((0..<transaction.count).map { .value(try? strings.read(transaction[$0])) })
             }),
         Command(
             "mset", arity: -3, [Self.stores, .blind, .headOnly, .perKey], keys: .pairs, plain: Self.plainSet,

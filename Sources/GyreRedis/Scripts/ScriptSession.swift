@@ -244,13 +244,18 @@ package final class ScriptSession: @unchecked Sendable {
     /// The reply, unless it is too long or its command has made the node keep too much.
     private func bounded(_ reply: Reply, in world: some ScriptWorld) throws -> Reply {
         guard !self.transaction.isTooLarge else { return Reply(ExecutionError.tooLarge) }
-        let more = self.publishedBytes + self.transaction.growth.footprint - self.grownBefore - self.reservedBytes
+        let replyBytes = reply.bytesExpected
+        guard replyBytes <= Self.bytesMax else {
+            throw ReplyError(
+                limit: "TOOLARGE the reply to a command in a script is limited to \(Self.bytesMax >> 20) MiB")
+        }
+        let grownBytes = self.transaction.growth.footprint - self.grownBefore
+        let more = self.publishedBytes + grownBytes + replyBytes - self.reservedBytes
         if more > 0 {
             guard world.reserve(more) else { return .overloaded }
             self.reservedBytes += more
         }
-        guard reply.bytesExpected > Self.bytesMax else { return reply }
-        throw ReplyError(limit: "TOOLARGE the reply to a command in a script is limited to \(Self.bytesMax >> 20) MiB")
+        return reply
     }
 
     private func publish(_ message: ByteBuffer, on channel: ByteBuffer, in world: some ScriptWorld) throws -> Reply {
