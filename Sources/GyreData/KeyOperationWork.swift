@@ -46,7 +46,13 @@ private final class KeyOperationWork: Work, RequestSender {
     ) {
         self.request = request
         self.store = executor.store
-        let asksMajorities = [request.reads, request.writes].allSatisfy { $0.isAtLeast(executor.store.majority) }
+        let majority = executor.store.majority
+        func asksMajority(_ all: QuorumSize, primaries: QuorumSize) -> Bool {
+            all.isAtLeast(majority) || primaries != .standard && primaries != .matching && primaries.isAtLeast(majority)
+        }
+        let asksMajorities =
+            asksMajority(request.reads, primaries: request.primaryReads)
+            && asksMajority(request.writes, primaries: request.primaryWrites)
         self.takesLock = request.takesLock || asksMajorities && executor.store.usesBallots(in: request.name.bucket)
         self.deadline = executor.store.instant.advanced(by: timeout)
         self.trace = trace

@@ -14,8 +14,6 @@ enum Chore {
     case get
     /// Finds a record of a strict key that a majority has accepted, with at least the ballot of this copy.
     case verify(ByteBuffer)
-
-    var isGet: Bool { if case .get = self { true } else { false } }
 }
 
 extension Node {
@@ -42,7 +40,7 @@ extension Node {
             // A key that is gone gets an end mark too: its delete may have missed its quorum.
             guard !heads.exists || heads.predates(moment) else {
                 self.repairStale(index)
-                return self.endLock(index, .transacted)
+                return self.endLock(index, .notFound(context: siblings.context))
             }
         case .settle(let digest):
             guard self.mergesByRules(in: name.bucket), RecordDigest(of: read.record, name: name) == digest,

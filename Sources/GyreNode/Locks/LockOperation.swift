@@ -168,6 +168,15 @@ extension LockOperation {
         }
     }
 
+    /// Whether its purpose allows it to read only this node and one other owner.
+    var allowsFastPath: Bool {
+        switch self.chore {
+        case nil, .get: true
+        case .clear: self.strict != nil
+        case .settle, .verify: false
+        }
+    }
+
     /// Whether it waits for an answer of its owners.
     var isAwaitingOwners: Bool {
         switch self.phase {

@@ -249,7 +249,8 @@ extension Node {
         var put = request.asPut(limitedTo: read.record)
         put.proposal = WriteProposal(cluster: strict.cluster, ballot: ballot.second, isPlainSet: false)
         // A write that came without a lock keeps its meaning. Its coordinator has the versions that were read.
-        if case .put(let own) = self.locks[index].put, !own.ifAbsent { return .put(put) }
+        // A restored value keeps its timestamp, even if it is written only where the key is absent.
+        if case .put(let own) = self.locks[index].put, !own.ifAbsent || own.skipsClientLimits { return .put(put) }
         return self.prepared(.put(put), after: read.record, at: read.at, latest: latest)
     }
 

@@ -61,7 +61,7 @@ struct ClearVictim {
         case delete(VersionVector)
         /// An end mark supersedes the heads that were listed.
         case endMark(after: Siblings)
-        /// A counter or a collection is locked and read again, or a client that changes it meanwhile would carry old content on.
+        /// A strict key, a counter or a collection is locked and read again, or a client that changes it meanwhile would carry old content on.
         case locked(Moment)
     }
 

@@ -280,9 +280,10 @@ extension Node {
                 let heads = Heads(merged.versions, at: wall)
                 if heads.exists ? heads.predates(moment) : versions.contains(where: goes) {
                     let isPlain = heads.isPlain && !versions.contains(where: \.mayHaveNumbers)
+                    let needsLock = !isPlain || self.usesBallots(in: first.name.bucket)
                     victims.append(
                         ClearVictim(
-                            name: first.name, way: isPlain ? .endMark(after: merged) : .locked(moment),
+                            name: first.name, way: needsLock ? .locked(moment) : .endMark(after: merged),
                             isLiving: heads.exists))
                     continue
                 }
