@@ -85,7 +85,7 @@ struct PartitionRestore: Sendable {
                 let kept = try entry.restorableSiblings()
                 let name = try self.options.into.map { try ObjectName(bucket: $0, key: entry.name.key) } ?? entry.name
                 do {
-                    return try await self.requests.patiently {
+                    return try await self.requests.repeatingAfterConflict {
                         try await self.restore(entry.name, as: name, kept, pass)
                     }
                 } catch let error as GyreError {
@@ -129,6 +129,7 @@ struct PartitionRestore: Sendable {
         // With its old date it would lose to the `SET` that it replaces, as soon as a client's concurrent `INCR` carries that on.
         if let replaced { wanted = wanted.dated(after: replaced) }
         guard !pass.isDry else { return compared(.written) }
+        let mode = try await self.requests.mode(for: name, found: found, overwrites: self.options.replacesNewer)
         var seen = Seen.given(found.context)
         let lacking = try await self.job.restore(wanted.segments, of: name) {
             for version in wanted {
@@ -138,6 +139,7 @@ struct PartitionRestore: Sendable {
                     timeToLiveMilliseconds: self.job.timeToLive(of: version, in: name.bucket))
                 put.time = version.time
                 put.skipsClientLimits = true
+                if seen != .blind { mode.apply(to: &put) }
                 try await self.requests.put(put, recordBytes: bytes)
                 seen = .blind
             }
@@ -167,10 +169,8 @@ struct PartitionRestore: Sendable {
         guard !found.versions.isEmpty, noted.isSuperset(of: found.versions.map(RestoreNote.fingerprint)) else {
             return false
         }
-        if !self.options.isDry {
-            try await self.requests.patiently { try await self.requests.delete(name, seen: .given(found.context)) }
-        }
-        return true
+        guard !self.options.isDry else { return true }
+        return try await self.requests.patiently { try await self.requests.delete(name, found: found) }
     }
 }
 

@@ -10,10 +10,14 @@ final class RestoreRequests: Sendable {
     private static let patience = Duration.seconds(10)
 
     let client: GyreClient
+    private let strictKeys: StrictKeys
     private let name = UInt64.random(in: 1...(.max))
     private let sequence = Atomic<UInt64>(0)
 
-    init(_ client: GyreClient) { self.client = client }
+    init(_ client: GyreClient) {
+        self.client = client
+        self.strictKeys = StrictKeys(client, timeout: Self.patience)
+    }
 
     /// A large record gets one more second for every 4 MiB.
     private static func timeout(forBytes bytes: Int) -> Duration { Self.patience + .seconds(bytes >> 22) }
@@ -65,6 +69,37 @@ final class RestoreRequests: Sendable {
     func delete(_ name: ObjectName, seen: Seen) async throws {
         let delete = DeleteRequest(id: self.nextID(), name: name, seen: seen)
         _ = try await self.client.call(.delete(delete), timeout: Self.patience)
+    }
+
+    /// Deletes what a read has found. Returns false if the key is strict and has changed since.
+    func delete(_ name: ObjectName, found: Siblings) async throws -> Bool {
+        let version = KeyVersion(stamp: found.versions.first?.dot, context: found.context)
+        let mode = try await self.mode(for: name, found: found, overwrites: false)
+        do throws(GyreError) {
+            _ = try await self.client.call(
+                mode.delete(name, version: version, id: self.nextID()), timeout: Self.patience)
+            return true
+        } catch {
+            guard error.code == .exists else { throw error }
+            return false
+        }
+    }
+
+    /// How to write a key after a read that has returned `found`.
+    func mode(for name: ObjectName, found: Siblings, overwrites: Bool) async throws -> LoadMode {
+        LoadMode(
+            isStrict: try await self.strictKeys.contains(name), wasAbsent: found.versions.isEmpty,
+            overwrites: overwrites)
+    }
+
+    /// Runs `body` again if a client has changed the key between its read and its write.
+    func repeatingAfterConflict<Result>(_ body: () async throws -> Result) async throws -> Result {
+        for _ in 1..<LoadMode.attemptsMax {
+            do { return try await self.patiently(body) } catch let error as GyreError where error.code == .exists {
+                continue
+            }
+        }
+        return try await self.patiently(body)
     }
 
     func bucketRecords() async throws -> [BucketRecord] { try await self.patiently(self.client.bucketRecords) }

@@ -47,15 +47,7 @@ public struct Bucket: Hashable, Sendable {
     init(_ record: BucketRecord, _ report: BucketReport) {
         let replicas = Int(report.replicas)
         func count(_ size: QuorumSize, standard: Int) -> Int {
-            switch size {
-            case .standard: standard
-            case .one: 1
-            case .quorum: replicas / 2 + 1
-            case .all: replicas
-            case .count(let count): min(Int(count), replicas)
-            // No bucket can be set to this.
-            case .matching: standard
-            }
+            size.resolved(replicas: replicas).map { min($0, replicas) } ?? standard
         }
         let properties = record.properties
         self.name = String(buffer: record.name.bytes)
@@ -78,6 +70,31 @@ public struct Bucket: Hashable, Sendable {
         ]
         self.ownProperties = all.filter(\.1).map(\.0)
         self.version = record.version.counter == 0 ? "" : "\(record.version.node):\(record.version.counter)"
+    }
+}
+
+extension Bucket {
+    /// Whether the bucket is configured to be strict. Its guarantee may not have begun yet.
+    package var isConfiguredStrict: Bool { self.isStrict || self.guarantee?.isWaiting ?? false }
+
+    /// Whether the strict guarantee covers a write with this W and PW.
+    package func isStrict(writes: QuorumSize, primaryWrites: QuorumSize) -> Bool {
+        let all = writes.resolved(replicas: self.replicas) ?? self.writes
+        let primaries = primaryWrites.resolved(replicas: self.replicas)
+        return self.isStrict && max(all, primaries ?? 0) * 2 > self.replicas
+    }
+}
+
+extension QuorumSize {
+    /// The number that it stands for, which may exceed N; nil if it refers to another setting.
+    package func resolved(replicas: Int) -> Int? {
+        switch self {
+        case .standard, .matching: nil
+        case .one: 1
+        case .quorum: replicas / 2 + 1
+        case .all: replicas
+        case .count(let count): Int(count)
+        }
     }
 }
 
@@ -190,6 +207,12 @@ extension GyreClient {
         }
         let request = ClientRequest.admin(.bucketSet(try Self.bucketName(name), properties.map(\.change)))
         return try Self.bucket(in: await self.call(request, timeout: timeout))
+    }
+
+    /// The bucket of a key as one of the key's owners sees it, so that a stalled node delays only its own keys.
+    func bucket(of name: ObjectName, within time: CallTime) async throws(GyreError) -> Bucket {
+        guard let bucket = try? BucketName(name.bucket) else { preconditionFailure("a key has an invalid bucket name") }
+        return try Self.bucket(in: await self.call(.admin(.bucketShow(bucket)), within: time, routedBy: name))
     }
 
     static func bucketName(_ name: String) throws(GyreError) -> BucketName {

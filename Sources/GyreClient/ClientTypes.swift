@@ -35,6 +35,7 @@ public enum ReplicaCount: Hashable, Sendable {
 public enum WriteMode: Hashable, Sendable {
     /// Read the context at quorum first and supersede what it covers: writers one after another leave one value.
     /// If W is below a quorum and no quorum can be reached, W replicas are read instead (`WriteResult.readBelowQuorum`).
+    /// In a strict bucket, the write also replaces anything that was written after the read, as `SET` and `DEL` do.
     case readFirst
     /// Supersede what this context covers, and nothing else; concurrent values stay as siblings.
     case given(CausalContext)

@@ -6,7 +6,8 @@ import GyreMessages
 /// Counters: numbers that many may add to at the same time, also where they cannot reach each other. Every increment is in the sum once.
 extension GyreClient {
     /// Adds `change` to the number under a key; a key that is not there begins at 0, and one that has a TTL keeps it.
-    /// - Returns: the sum as it is read afterwards, in which others may have counted meanwhile.
+    /// - Returns: the new value. In a strict bucket, it is the result of exactly this increment. In other buckets, it may
+    ///   include later increments of other clients.
     /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` when the value is no number, or the sum would leave 64 bits.
     @discardableResult
     public func increment(
@@ -31,7 +32,11 @@ extension GyreClient {
         let readBelowQuorum = result.readBelowQuorum
         // The increment is stored. Reporting a failure of this second read would make the caller add it again.
         let latest = readBelowQuorum ? nil : try? await self.count(name, reads: quorums.reads, timeout: timeout)
-        return AfterRead(value: latest ?? sum, readBelowQuorum: readBelowQuorum)
+        // The sum of a strict key was computed under its lock, and a later value belongs to another client.
+        guard let latest, latest != sum, let bucket = try? await self.bucket(of: name, within: self.time(timeout)),
+            !bucket.isConfiguredStrict
+        else { return AfterRead(value: sum, readBelowQuorum: readBelowQuorum) }
+        return AfterRead(value: latest, readBelowQuorum: false)
     }
 
     /// As the public one, for names that are not text.

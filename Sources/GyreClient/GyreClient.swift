@@ -126,7 +126,7 @@ public final class GyreClient: Sendable {
         try await self.get(Self.name(bucket, key), options: options)
     }
 
-    /// Removes what the mode covers; concurrent values stay.
+    /// Deletes the values that the mode covers. By default, that is the whole key if the bucket is strict.
     @discardableResult
     public func delete(
         bucket: String, key: String, options: DeleteOptions = DeleteOptions()
@@ -154,7 +154,8 @@ public final class GyreClient: Sendable {
     ) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
-        let (seen, readBelowQuorum) = try await self.seen(options.mode, of: name, quorums, within: time)
+        let (seen, readBelowQuorum) = try await self.seen(
+            options.mode, of: name, quorums, primaryWrites: options.primaryWrites, isDelete: false, within: time)
         let metadata = try Self.metadata(options.contentType, options.metadata)
         let request = PutRequest(
             id: self.requests.next(), name: name, seen: seen, value: value, metadata: metadata,
@@ -204,7 +205,8 @@ public final class GyreClient: Sendable {
     package func delete(_ name: ObjectName, options: DeleteOptions) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
-        let (seen, readBelowQuorum) = try await self.seen(options.mode, of: name, quorums, within: time)
+        let (seen, readBelowQuorum) = try await self.seen(
+            options.mode, of: name, quorums, primaryWrites: options.primaryWrites, isDelete: true, within: time)
         let request = DeleteRequest(
             id: self.requests.next(), name: name, seen: seen, writes: options.writes.size,
             primaryWrites: options.primaryWrites.size
@@ -224,11 +226,14 @@ public final class GyreClient: Sendable {
         try await self.call(request, within: CallTime(deadline: deadline))
     }
 
-    func call(_ request: ClientRequest, within time: CallTime) async throws(GyreError) -> ClientResponse {
+    func call(
+        _ request: ClientRequest, within time: CallTime, routedBy name: ObjectName? = nil
+    ) async throws(GyreError) -> ClientResponse {
         try await self.perform { client, completion in
-            client.submit(
-                RoutedOperation(
-                    request: request, deadline: time.deadline, timeout: time.timeout, completion: completion))
+            let operation = RoutedOperation(
+                request: request, deadline: time.deadline, timeout: time.timeout, completion: completion)
+            operation.routingName = name
+            return client.submit(operation)
         }
     }
 
@@ -275,7 +280,8 @@ public final class GyreClient: Sendable {
     }
 
     private func seen(
-        _ mode: WriteMode, of name: ObjectName, _ quorums: WriteQuorums, within time: CallTime
+        _ mode: WriteMode, of name: ObjectName, _ quorums: WriteQuorums, primaryWrites: ReplicaCount, isDelete: Bool,
+        within time: CallTime
     ) async throws(GyreError) -> (seen: Seen, readBelowQuorum: Bool) {
         switch mode {
         case .overwrite: return (.overwrite, false)
@@ -284,7 +290,14 @@ public final class GyreClient: Sendable {
         case .readFirst:
             let request = GetRequest(name: name, reads: .quorum, headOnly: true)
             let read = try await self.readBeforeWrite(request, quorums, within: time)
-            return (.given(try Self.found(read.value).context), read.readBelowQuorum)
+            let (context, versions) = try Self.found(read.value)
+            // A write that follows the read carries the old contents forward, outside this context. A put hides that
+            // write by its timestamp, but a delete does not, and a collection may be too large to remain as a sibling.
+            let mustReplaceAll = versions.contains { isDelete || $0.collectionKind != nil }
+            guard mustReplaceAll, !read.readBelowQuorum else { return (.given(context), read.readBelowQuorum) }
+            let bucket = try await self.bucket(of: name, within: time)
+            let isStrict = bucket.isStrict(writes: quorums.writes.size, primaryWrites: primaryWrites.size)
+            return (isStrict ? .overwrite : .given(context), false)
         }
     }
 

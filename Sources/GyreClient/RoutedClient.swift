@@ -300,7 +300,7 @@ package final class RoutedClient {
     private func line(for operation: RoutedOperation) -> NodeLine? {
         if self.view.generation != self.generation { self.adoptView() }
         var best: NodeLine?
-        if let name = operation.request.name ?? operation.request.commit?.names.first {
+        if let name = operation.request.name ?? operation.request.commit?.names.first ?? operation.routingName {
             for node in self.view.owners(of: name) {
                 guard let line = self.linesByNode[node], !operation.tried.contains(where: { $0 === line }) else {
                     continue

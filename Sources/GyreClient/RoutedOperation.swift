@@ -1,3 +1,4 @@
+import GyreBase
 import GyreMessages
 import NIOCore
 
@@ -7,6 +8,8 @@ package final class RoutedOperation {
     /// When it ends at the latest.
     private(set) var deadline: NIODeadline
     let isRead: Bool
+    /// For a request without a key: the key whose owners are asked first.
+    var routingName: ObjectName?
     var tried: [NodeLine] = []
     var hasRetried = false
     /// It is for one certain node, and no other will do.

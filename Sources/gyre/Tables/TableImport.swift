@@ -21,6 +21,7 @@ struct TableImport {
         var rows: [TableRow] = []
         /// What they replace.
         var context = VersionVector()
+        var wasAbsent = false
     }
 
     private let command: ImportCommand
@@ -122,7 +123,9 @@ struct TableImport {
     }
 
     /// Compares and writes a batch. A key that the cluster refuses does not affect the others.
-    private func settle(_ keys: [[TableRow]], _ names: [ObjectName]) async throws -> [Result<Plan, GyreError>] {
+    private func settle(_ keys: [[TableRow]], _ names: [ObjectName], attempt: Int = 1) async throws -> [Result<
+        Plan, GyreError
+    >] {
         var plans = try await self.plans(for: keys, names)
         guard !self.command.dryRun else { return plans }
         // The siblings of one key are written in turn, so that the latest stays the latest.
@@ -131,11 +134,18 @@ struct TableImport {
             var puts: [ClientRequest] = []
             for case (let place, .success(let plan)) in plans.enumerated() where round < plan.rows.count {
                 places.append(place)
-                puts.append(self.put(names[place], plan.rows[round], over: plan.context))
+                let mode = try await self.cluster.mode(
+                    for: names[place], wasAbsent: plan.wasAbsent, overwrites: self.command.overwrite)
+                puts.append(self.put(names[place], plan.rows[round], over: plan.context, mode: mode))
             }
             for case (let place, .failure(let error)) in zip(places, try await self.cluster.results(of: puts)) {
                 plans[place] = .failure(error)
             }
+        }
+        guard attempt < LoadMode.attemptsMax else { return plans }
+        // A client has created these keys since they were compared.
+        for case (let place, .failure(let error)) in plans.enumerated() where error.code == .exists {
+            plans[place] = try await self.settle([keys[place]], [names[place]], attempt: attempt + 1)[0]
         }
         return plans
     }
@@ -176,7 +186,8 @@ struct TableImport {
         guard others.isEmpty || self.command.overwrite else { return .success(Plan(outcome: .conflict)) }
         // An import that was stopped may have left some of the siblings.
         if others.isEmpty, !held.rows.isEmpty { return .success(Plan(outcome: .written, rows: missing)) }
-        return .success(Plan(outcome: .written, rows: wanted, context: held.context))
+        let wasAbsent = if case .notFound = response { true } else { false }
+        return .success(Plan(outcome: .written, rows: wanted, context: held.context, wasAbsent: wasAbsent))
     }
 
     private func isEqual(_ row: TableRow, _ held: TableRow, at now: UInt64) -> Bool {
@@ -189,11 +200,12 @@ struct TableImport {
         return max(wanted, expiry) - min(wanted, expiry) <= (self.bucket.conflicts == .siblings ? Self.expiryMargin : 0)
     }
 
-    private func put(_ name: ObjectName, _ row: TableRow, over context: VersionVector) -> ClientRequest {
+    private func put(_ name: ObjectName, _ row: TableRow, over context: VersionVector, mode: LoadMode) -> ClientRequest
+    {
         let ttl = row.ttl ?? self.bucket.timeToLive.map { UInt64(clamping: $0.attoseconds / 1_000_000_000_000_000) }
         let expiry = row.expiry ?? ttl.map { self.cluster.now + min($0, 1 << 62) }
         return self.cluster.put(
-            name, row.value, row.metadata, expiry: expiry, over: context,
+            name, row.value, row.metadata, expiry: expiry, over: context, mode: mode,
             keepsSiblings: self.bucket.conflicts == .siblings)
     }
 }

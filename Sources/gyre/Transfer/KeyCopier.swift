@@ -28,7 +28,10 @@ final class KeyCopier {
         let place: Int
         /// Nil for a delete.
         let wanted: Fingerprint?
-        let context: VersionVector
+        let version: KeyVersion
+        let wasAbsent: Bool
+        /// Whether the user allows it to replace what clients have written.
+        let overwrites: Bool
     }
 
     private struct KeyFailure {
@@ -190,7 +193,8 @@ final class KeyCopier {
 
     /// Compares a batch with the cluster and writes what is outdated. A key that fails does not stop the others.
     private static func settle(
-        _ batch: [Item], in cluster: RedisDatabases, by rule: ImportRule, isBlind: Bool, writes: Bool
+        _ batch: [Item], in cluster: RedisDatabases, by rule: ImportRule, isBlind: Bool, writes: Bool,
+        attempt: Int = 1
     )
         async throws -> [Item]
     {
@@ -206,7 +210,12 @@ final class KeyCopier {
                 items[place].outcome = wanted != nil ? .equal : item.value != nil ? .expired : nil
             case .outdated:
                 items[place].outcome = wanted == nil ? .deleted : .written
-                if writes { changes.append(Change(place: place, wanted: wanted, context: found.context)) }
+                guard writes else { return }
+                let overwrites = item.copied == nil && (wanted == nil ? rule.prunes : rule.overwrites)
+                changes.append(
+                    Change(
+                        place: place, wanted: wanted, version: found.version, wasAbsent: found.isAbsent,
+                        overwrites: overwrites))
             case .conflict: items[place].outcome = .conflict
             case .changedHere: items[place].outcome = .changedHere
             case .onlyHere: items[place].outcome = .onlyHere
@@ -240,10 +249,11 @@ final class KeyCopier {
                 items[place].copied = change.wanted
                 continue
             }
-            if isBlind, (error as? GyreError)?.code == .tooLarge {
-                // A deleted or expired key has left a record, and siblings have a lower limit than one collection. A write that has read replaces it.
+            // A deleted or expired key has left a record, and siblings have a lower limit than one collection. A write that has read replaces it.
+            let code = (error as? GyreError)?.code
+            if isBlind && code == .tooLarge || code == .exists && attempt < LoadMode.attemptsMax {
                 items[place] = try await Self.settle(
-                    [batch[place]], in: cluster, by: rule, isBlind: false, writes: true)[0]
+                    [batch[place]], in: cluster, by: rule, isBlind: false, writes: true, attempt: attempt + 1)[0]
             } else {
                 guard let failure = KeyFailure(error) else { throw error }
                 items[place].failure = failure
@@ -262,13 +272,15 @@ final class KeyCopier {
         for change in changes {
             let item = batch[change.place]
             let value = change.wanted == nil ? nil : item.value
+            let name = try RedisDatabases.name(item.key)
+            let mode = try await cluster.mode(for: name, wasAbsent: change.wasAbsent, overwrites: change.overwrites)
             guard case .collection(let list) = value, SealingRule().isDue(list) else {
-                requests.append(try cluster.write(item.key, value, expiry: item.expiry, over: change.context))
+                requests.append(cluster.write(name, value, expiry: item.expiry, over: change.version, mode: mode))
                 places.append(change.place)
                 continue
             }
             do {
-                try await cluster.store(long: list, item.key, expiry: item.expiry, over: change.context)
+                try await cluster.store(long: list, name, expiry: item.expiry, over: change.version, mode: mode)
             } catch let error where KeyFailure(error) != nil {
                 errors[change.place] = error
             }

@@ -20,7 +20,9 @@ final class RedisDatabases: Sendable {
         let time: UInt64
         var value: RedisValue?
         var expiry: UInt64?
-        var context = VersionVector()
+        var version = KeyVersion(stamp: nil, context: VersionVector())
+        /// False for a hash whose fields have all expired, which has no `value` either.
+        var isAbsent = true
         /// Whether its latest write was made here.
         var isOwn = false
     }
@@ -29,6 +31,7 @@ final class RedisDatabases: Sendable {
     private static let patience = Duration.seconds(30)
 
     let client: GyreClient
+    private let strictKeys: StrictKeys
     private let ids = RequestIDs()
     /// The date of all its writes. It tells them from those of clients, and lets a client's write win that is concurrent with one.
     private let date: HybridTime
@@ -43,6 +46,7 @@ final class RedisDatabases: Sendable {
             case .moment(let moment) = try await Self.patiently({ try await client.call(.admin(.moment(after: nil))) })
         else { throw GyreError(Failure.unexpectedResponse) }
         (self.client, self.date) = (client, moment.date)
+        self.strictKeys = StrictKeys(client, timeout: Self.patience)
     }
 
     /// The cluster's time, in milliseconds since 1970, or this machine's if that is earlier: one clock that is ahead makes no key look expired.
@@ -153,23 +157,30 @@ final class RedisDatabases: Sendable {
 
     private func found(_ key: consuming KeyState) throws -> Found {
         Found(
-            time: key.now, value: try RedisValue(&key), expiry: key.expiry, context: key.context,
+            time: key.now, value: try RedisValue(&key), expiry: key.expiry, version: key.version,
+            isAbsent: !key.exists && !key.isHollow,
             isOwn: key.date == self.date)
     }
 
-    /// The request that replaces all that `context` covers. It does no more when it is stored twice.
-    func write(_ key: SourceKey, _ value: RedisValue?, expiry: UInt64?, over context: VersionVector) throws
+    /// How to write a key that has been compared.
+    func mode(for name: ObjectName, wasAbsent: Bool, overwrites: Bool) async throws -> LoadMode {
+        let isStrict = try await Self.patiently { try await self.strictKeys.contains(name) }
+        return LoadMode(isStrict: isStrict, wasAbsent: wasAbsent, overwrites: overwrites)
+    }
+
+    /// The request that replaces `version`. It is safe to send it twice.
+    func write(_ name: ObjectName, _ value: RedisValue?, expiry: UInt64?, over version: KeyVersion, mode: LoadMode)
         -> ClientRequest
     {
-        let name = try Self.name(key)
-        guard let value else { return .delete(DeleteRequest(id: self.ids.next(), name: name, seen: .given(context))) }
-        return self.put(name, value, expiry: expiry, over: context)
+        guard let value else { return mode.delete(name, version: version, id: self.ids.next()) }
+        return self.put(name, value, expiry: expiry, over: version.context, mode: mode)
     }
 
     /// Stores a list that no record holds.
-    func store(long list: Collection, _ key: SourceKey, expiry: UInt64?, over context: VersionVector) async throws {
+    func store(long list: Collection, _ name: ObjectName, expiry: UInt64?, over version: KeyVersion, mode: LoadMode)
+        async throws
+    {
         try await self.checkNodes(for: .segments)
-        let name = try Self.name(key)
         var sealing = Sealing(list)
         try await self.client.store(list: name, families: [name.token.rawValue], at: self.now) { writes in
             while case let id = SegmentID(family: name.token.rawValue, number: .random(in: 0 ... .max)),
@@ -178,19 +189,21 @@ final class RedisDatabases: Sendable {
                 _ = try await self.call([id.put(value, self.ids.next(), writes: writes)])
             }
         } head: {
-            _ = try await self.call([self.put(name, .collection(sealing.head), expiry: expiry, over: context)])
+            let head = self.write(name, .collection(sealing.head), expiry: expiry, over: version, mode: mode)
+            _ = try await self.call([head])
         }
     }
 
     /// As `write`, in any bucket. One that keeps siblings knows no intents.
     func put(
         _ name: ObjectName, _ value: RedisValue, _ metadata: VersionMetadata = .none, expiry: UInt64?,
-        over context: VersionVector, keepsSiblings: Bool = false
+        over context: VersionVector, mode: LoadMode, keepsSiblings: Bool = false
     ) -> ClientRequest {
         var put = PutRequest(
             id: self.ids.next(), name: name, seen: .given(context), value: ByteBuffer(), metadata: metadata,
             timeToLiveMilliseconds: PutRequest.forever)
         put.skipsClientLimits = true
+        mode.apply(to: &put)
         switch value {
         case .string(let bytes): put.value = bytes
         case .collection(var members):
@@ -246,14 +259,14 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    private static func name(_ key: SourceKey) throws -> ObjectName {
+    static func name(_ key: SourceKey) throws -> ObjectName {
         try ObjectName(bucket: Database.buckets[key.database], key: key.key)
     }
 }
 
 extension GyreError {
-    /// Whether the cluster may still serve other keys, while trying this one again does not help.
-    var concernsOneKey: Bool { [.tooLarge, .badRequest, .corrupt].contains(self.code) }
+    /// Whether the cluster may still serve other keys, while sending this request again does not help.
+    var concernsOneKey: Bool { [.tooLarge, .badRequest, .corrupt, .exists].contains(self.code) }
 }
 
 extension SourceKey {
