@@ -113,6 +113,9 @@ package final class RedisService {
     /// Whether the node answers Redis Cluster clients.
     package var isClusterNode: Bool { self.sentinel.settings?.isClusterNode ?? false }
 
+    /// Whether this node and all its peers are known to sync each write before they acknowledge it.
+    package var allNodesSync: Bool { self.sentinel.unsyncedCount == 0 }
+
     /// Whether the cluster is too large for frequent messages to every node.
     var isLargeCluster: Bool { self.host.memberCount > PeerLinks.smallClusterMax }
 

@@ -8,7 +8,7 @@ import requests
 import schemathesis
 
 SIBLINGS = "application/vnd.gyre.siblings+json"
-QUORUMS = ["r", "w", "dw", "pr", "pw"]
+QUORUMS = ["r", "w", "dw", "pr", "pw", "rw", "node_confirms"]
 CONTEXT = re.compile(r"[\w+/-]{12,}={0,2}", re.ASCII)
 
 # The reasons for which a request that matches the description may get status 400.
@@ -22,6 +22,7 @@ VALID_REFUSALS = [
     r"partition \d+ does not exist",
     r"region \S+ is not linked",
     r"=\d+ is invalid: use a number from 1 to 3",
+    "sync_on_write cannot be guaranteed",
     "unknown repair ID",
     "not started by any node",
     # JSON Schema cannot express these rules: checksums, lengths in bytes, ranges of durations, and relations between fields.
@@ -70,19 +71,20 @@ def before_call(context, case, kwargs):
         for name, valid in (("If-Match", "*"), ("If-None-Match", '"other"')):
             if re.fullmatch(r"\w*", case.headers.get(name, "*")):
                 case.headers[name] = valid
-    if CONTEXT.fullmatch(str(case.headers.get("X-Riak-Vclock"))):
-        use_real_context(case)
+    for name in ("X-Riak-Vclock", "X-Riak-If-Not-Modified"):
+        if CONTEXT.fullmatch(str(case.headers.get(name))):
+            use_real_context(case, name)
     # OpenAPI does not allow Accept as a parameter.
     if zlib.crc32(ascii((case.path_parameters, query)).encode()) % 2:
         case.headers["Accept"] = SIBLINGS
 
 
-def use_real_context(case):
+def use_real_context(case, header):
     """A generated context never has the right checksum."""
     path = "/buckets/{bucket}/keys/{key}".format_map(case.path_parameters)
     response = requests.get(case.operation.base_url.rstrip("/") + path, headers={"Accept": SIBLINGS}, timeout=60, allow_redirects=False)
     if response.headers.get("Content-Type") == SIBLINGS:
-        case.headers["X-Riak-Vclock"] = response.json()["context"]
+        case.headers[header] = response.json()["context"]
 
 
 @schemathesis.hook

@@ -31,8 +31,10 @@ extension ObjectRoutes {
 
     /// Reads the key of a counter or a collection.
     func readKey(_ request: ObjectRequest) async throws(Refusal) -> KeyState {
-        let get = GetRequest(name: request.name, reads: request.reads, primaryReads: request.primaryReads)
-        let response = try await self.ask(.get(get), request.timeout)
+        try self.key(in: try await self.get(request), request)
+    }
+
+    func key(in response: ClientResponse, _ request: ObjectRequest) throws(Refusal) -> KeyState {
         do { return try KeyState(response, request.name, at: self.local.clusterTime) } catch { throw Refusal(error) }
     }
 
@@ -58,6 +60,14 @@ extension ObjectRoutes {
 
 extension DataType {
     var kind: Collection.Kind { self == .sets ? .set : .hash }
+
+    /// Refuses a key that holds a value of another type.
+    func check(_ key: KeyState) throws(Refusal) {
+        var key = key
+        try Refusal.on { () throws(KeyError) in
+            if self == .counters { _ = try key.integer() } else { _ = try key.collection(self.kind) }
+        }
+    }
 }
 
 extension Refusal {

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreClient
 import GyreData
 import GyreMessages
 import GyreReports
@@ -22,7 +23,11 @@ extension ObjectRoutes {
         let outcome = try await self.apply(.increment(by: try Self.change(in: body)), to: request, takesLock: false)
         guard case .incremented(let sum) = outcome else { throw Self.unexpectedResponse }
         guard request.returnsBody else { return Answer(.noContent) }
-        // The increment is stored. Reporting a failure of this second read would make the client add it again.
+        // The increment is stored. Reporting a failure from here on would make the client add it again.
+        // The sum of a strict key was computed under its lock, and a later value belongs to another client.
+        guard let bucket = try? await self.bucket(of: request), !bucket.isConfiguredStrict else {
+            return Self.document(sum)
+        }
         let latest = try? await self.readKey(request).integer()
         return Self.document(latest ?? sum)
     }

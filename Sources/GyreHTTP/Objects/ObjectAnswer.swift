@@ -7,6 +7,8 @@ import NIOCore
 extension HTTPField.Name {
     /// The causal context, as Riak calls it.
     static let vectorClock = Self.known("X-Riak-Vclock")
+    /// The causal context that a key must still have for a write to take effect.
+    static let ifNotModified = Self.known("X-Riak-If-Not-Modified")
     /// The trace that a request belongs to (W3C Trace Context).
     static let traceparent = Self.known("traceparent")
     /// Says that a 404 is about a key that was deleted.

@@ -8,12 +8,12 @@ import NIOCore
 /// A request about one key, taken apart and checked. Pure value.
 struct ObjectRequest {
     let name: ObjectName
-    let reads: QuorumSize
-    let primaryReads: QuorumSize
-    /// How many replicas have to say that there is nothing before a read does; nil for R.
-    let absentReads: QuorumSize?
-    let writes: QuorumSize
-    let primaryWrites: QuorumSize
+    var reads: QuorumSize
+    var primaryReads: QuorumSize
+    /// The quorums with which a key that seems absent is read again. Each is tried only if the previous one fails.
+    let absentReads: [QuorumSize]
+    var writes: QuorumSize
+    var primaryWrites: QuorumSize
     let returnsBody: Bool
     /// Whether the document of a set or a map has its context.
     let includesContext: Bool
@@ -33,7 +33,7 @@ struct ObjectRequest {
         self.reads = try query.size("r")
         self.primaryReads = try query.size("pr")
         let isBasic = try query.flag("basic_quorum")
-        self.absentReads = try query.flag("notfound_ok", standard: true) ? nil : isBasic ? .quorum : .all
+        self.absentReads = try query.flag("notfound_ok", standard: true) ? [] : isBasic ? [.quorum] : [.all, .quorum]
         // Every acknowledgement here is one of a disk, so that what Riak calls DW is W, and none of it is asked for by zero.
         let durable = try query.size("dw")
         let writes = try query.size("w")
@@ -47,7 +47,7 @@ struct ObjectRequest {
             try query.integer("timeout", in: 1...Int(most)).map { TimeSpan.milliseconds(Int64($0)) }
             ?? limits.requestTimeout
         self.seen = try Self.seen(fields[.vectorClock], of: name)
-        self.conditions = try Conditions(fields)
+        self.conditions = try Conditions(fields, of: name)
         self.accept = fields[.accept]
         self.metadata = try Self.metadata(fields)
     }

@@ -12,12 +12,28 @@ struct ObjectRoutes: Sendable {
     let local: LocalClient
     let limits: HTTPLimits
 
+    /// Parses a request, and applies or refuses the parameters that depend on the cluster's settings.
+    func request(for name: ObjectName, _ query: Query, _ head: HTTPRequest) async throws(Refusal) -> ObjectRequest {
+        var request = try ObjectRequest(name, query, head.headerFields, self.limits)
+        let safety = try SafetyParameters(query)
+        if safety.affectQuorums {
+            let bucket = try await self.bucket(of: request)
+            safety.raiseQuorums(of: &request, in: bucket)
+        }
+        guard safety.requiresSync, head.method != .get, head.method != .head else { return request }
+        // The question fails only when the node is shutting down, and a refusal is right then too.
+        guard (try? await self.local.allNodesSync().get()) == true else {
+            throw .badRequest(
+                "sync_on_write cannot be guaranteed, because not all nodes are known to sync every write; "
+                    + "nothing was changed",
+                try: "run all nodes with --durability always, or omit sync_on_write")
+        }
+        return request
+    }
+
     /// `GET` and `HEAD`.
     func read(_ request: ObjectRequest) async throws(Refusal) -> Answer {
-        var siblings = try await self.look(request, request.reads)
-        if siblings.versions.isEmpty, let reads = request.absentReads, let more = try? await self.look(request, reads) {
-            siblings = more
-        }
+        let siblings = try Self.siblings(in: try await self.get(request))
         let found = self.answer(request, siblings, vtag: request.vtag)
         guard !found.hasWrongType else { throw Refusal(Failure(KeyError.wrongType)) }
         // Conditions are for what is there (RFC 9110 §13.2.1).
@@ -34,30 +50,9 @@ struct ObjectRoutes: Sendable {
     func store(
         _ request: ObjectRequest, _ value: ByteBuffer, ttl: TimeSpan?, location: String?
     ) async throws(Refusal) -> Answer {
-        var seen = request.seen.map(Seen.given)
-        // The node sees to `If-None-Match: *` alone; for all others the key is held until this is over.
-        let isJudgedHere = request.conditions.bindWrites && !request.conditions.areOnlyAbsence
-        let id = self.local.makeRequestID()
-        defer { if isJudgedHere { self.local.release(id) } }
-        if isJudgedHere {
-            let siblings = try await self.look(request, request.reads, lock: id)
-            guard request.conditions.verdict(on: siblings.versions, at: self.local.clusterTime) == .hold else {
-                throw .precondition
-            }
-            // What was compared is what is replaced: a write in between stays beside this one instead of being lost.
-            seen = seen ?? .given(siblings.context)
-        }
-        if seen == nil { seen = try await self.seenByWriter(request) }
-        let put = PutRequest(
-            id: id, name: request.name, seen: seen ?? .blind, value: value,
-            metadata: request.metadata, timeToLiveMilliseconds: ttl?.timeToLiveMilliseconds,
-            ifAbsent: request.conditions.areOnlyAbsence, writes: request.writes,
-            primaryWrites: request.primaryWrites)
-        let context = try await self.written(.put(put), request)
+        let (context, shown) = try await self.put(request, value, ttl: ttl)
         var answer: Answer
-        if request.returnsBody, let siblings = await self.shown(request, after: context),
-            !self.answer(request, siblings).hasWrongType
-        {
+        if let siblings = shown, !self.answer(request, siblings).hasWrongType {
             answer = self.answer(request, siblings).answer(
                 boundary: Self.makeBoundary(), status: location == nil ? .ok : .created)
         } else {
@@ -68,19 +63,63 @@ struct ObjectRoutes: Sendable {
         return answer
     }
 
-    /// `DELETE`.
-    func delete(_ request: ObjectRequest) async throws(Refusal) -> Answer {
+    /// Writes the value. Returns the context of the write, and what to show if the request has `returnbody=true`.
+    private func put(
+        _ request: ObjectRequest, _ value: ByteBuffer, ttl: TimeSpan?
+    ) async throws(Refusal) -> (context: VersionVector, shown: Siblings?) {
+        let bucket = request.seen == nil || request.returnsBody ? try await self.bucket(of: request) : nil
+        // Without a context, a put adds a sibling, unless reads of the bucket would never show the other values.
+        let seen: Seen = request.seen.map(Seen.given) ?? (bucket?.conflicts == .lww ? .overwrite : .blind)
+        let id = self.local.makeRequestID()
+        var put = PutRequest(
+            id: id, name: request.name, seen: seen, value: value, metadata: request.metadata,
+            timeToLiveMilliseconds: ttl?.timeToLiveMilliseconds, writes: request.writes,
+            primaryWrites: request.primaryWrites)
+        let conditions = request.conditions
+        let isStrict = bucket?.isStrict(writes: request.writes, primaryWrites: request.primaryWrites) ?? false
+        let showsOwnWrite = request.returnsBody && isStrict
+        // The node can check `If-None-Match: *` by itself, but only with the bucket's R and PR.
+        put.ifAbsent =
+            conditions.areOnlyAbsence && !showsOwnWrite && request.reads == .standard
+            && request.primaryReads == .standard
+        let takesLock = showsOwnWrite || conditions.bindWrites && !put.ifAbsent
+        defer { if takesLock { self.local.release(id) } }
+        var own: WrittenValue?
+        if takesLock {
+            let needsValues = conditions.bindWrites && !conditions.areOnlyAbsence
+            let read = try Self.siblings(
+                in: try await self.look(request, request.reads, lock: id, headOnly: !needsValues))
+            if conditions.areOnlyAbsence, !read.versions.isEmpty { throw Refusal(Failure.exists) }
+            try conditions.checkWrite(over: read, at: self.local.clusterTime)
+            // What was compared is what is replaced: a write in between stays beside this one instead of being lost.
+            if request.seen == nil || conditions.areOnlyAbsence { put.seen = .given(read.context) }
+            if showsOwnWrite, let bucket {
+                own = WrittenValue(put, after: read, in: bucket, at: self.local.clusterTime)
+            }
+        }
+        let context = try await self.written(.put(own?.put ?? put), request)
+        guard request.returnsBody else { return (context, nil) }
+        if let siblings = own?.siblings(after: context) { return (context, siblings) }
+        let shown = await self.shown(request, after: context)
+        let isOtherWrite = showsOwnWrite && shown?.versions.map(\.value) != [value]
+        return (context, isOtherWrite ? nil : shown)
+    }
+
+    /// `DELETE`. With a `type`, a key of another type is refused, because types share their buckets here and not in Riak.
+    func delete(_ request: ObjectRequest, type: DataType? = nil) async throws(Refusal) -> Answer {
         var seen = request.seen
         let id = self.local.makeRequestID()
         let readsFirst = seen == nil || request.conditions.bindWrites
         defer { if readsFirst { self.local.release(id) } }
+        // A delete with a context cannot remove what is written after this check, so it needs no lock.
+        if !readsFirst, let type { try type.check(try await self.readKey(request)) }
         if readsFirst {
-            let siblings = try await self.look(
-                request, request.reads, lock: id, headOnly: !request.conditions.bindWrites)
+            let response = try await self.look(
+                request, request.reads, lock: id, headOnly: !request.conditions.bindWrites && type == nil)
+            try type?.check(try self.key(in: response, request))
+            let siblings = try Self.siblings(in: response)
             if siblings.versions.isEmpty { return self.answer(request, siblings).notFound }
-            guard request.conditions.verdict(on: siblings.versions, at: self.local.clusterTime) == .hold else {
-                throw .precondition
-            }
+            try request.conditions.checkWrite(over: siblings, at: self.local.clusterTime)
             seen = seen ?? siblings.context
         }
         let delete = DeleteRequest(
@@ -103,34 +142,47 @@ struct ObjectRoutes: Sendable {
 
     // MARK: - The node
 
-    /// What a put without a context covers: nothing, so that concurrent writers see each other; in a bucket that shows one value
-    /// only, whatever there is, because nobody would ever see the others.
-    private func seenByWriter(_ request: ObjectRequest) async throws(Refusal) -> Seen {
-        let bucket: BucketName
-        do { bucket = try BucketName(request.name.bucket) } catch { throw .badRequest("\(error)") }
-        guard case .buckets(let report) = try await self.ask(.admin(.bucketShow(bucket)), request.timeout),
-            report.buckets.first?.showsLatestOnly ?? false
-        else { return .blind }
-        return .overwrite
+    /// The properties of the key's bucket on this node.
+    func bucket(of request: ObjectRequest) async throws(Refusal) -> Bucket {
+        let name: BucketName
+        do { name = try BucketName(request.name.bucket) } catch { throw .badRequest("\(error)") }
+        let response = try await self.ask(.admin(.bucketShow(name)), request.timeout)
+        do { return try GyreClient.bucket(in: response) } catch { throw Refusal(error) }
     }
 
     /// What a get shows behind a put that succeeded; nil when it cannot say, does not know that put yet, or shows nothing any more.
     /// None of this is a failure of the put, whose client must not be told that nothing was changed.
     private func shown(_ request: ObjectRequest, after context: VersionVector) async -> Siblings? {
-        guard let siblings = try? await self.look(request, request.reads), siblings.context.descends(from: context),
+        guard let siblings = try? Self.siblings(in: await self.look(request, request.reads)),
+            siblings.context.descends(from: context),
             !siblings.versions.isEmpty
         else { return nil }
         return siblings
     }
 
-    /// What a get shows; without versions when there is nothing. With `hold` nobody else reads and then writes the key until that is
-    /// released.
+    /// Reads the key, from more replicas if it seems absent and the request has `notfound_ok=false`.
+    func get(_ request: ObjectRequest) async throws(Refusal) -> ClientResponse {
+        let response = try await self.look(request, request.reads)
+        guard case .notFound = response else { return response }
+        for reads in request.absentReads {
+            // As in Riak, an unreachable replica does not turn "not found" into an error.
+            if let more = try? await self.look(request, reads) { return more }
+        }
+        return response
+    }
+
+    /// Reads the key once. With `lock`, it stays locked until the write with that ID ends or the lock is released.
     private func look(
         _ request: ObjectRequest, _ reads: QuorumSize, lock: RequestID? = nil, headOnly: Bool = false
-    ) async throws(Refusal) -> Siblings {
+    ) async throws(Refusal) -> ClientResponse {
         let get = GetRequest(
             name: request.name, reads: reads, primaryReads: request.primaryReads, headOnly: headOnly, lock: lock)
-        switch try await self.ask(.get(get), request.timeout) {
+        return try await self.ask(.get(get), request.timeout)
+    }
+
+    /// What the response to a get shows. It has no versions if the key does not exist.
+    private static func siblings(in response: ClientResponse) throws(Refusal) -> Siblings {
+        switch response {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else {
                 throw Refusal(.corrupt)

@@ -99,6 +99,12 @@ struct Refusal: Error {
         .preconditionFailed, "preconditionFailed", "the request's precondition is not met; nothing was changed",
         try: "read the key again")
 
+    /// 409, which is what Riak returns.
+    static let modified = Refusal(
+        .conflict, "preconditionFailed",
+        "the key has been modified or deleted since the read that X-Riak-If-Not-Modified names; nothing was changed",
+        try: "read the key again")
+
     /// What the node or the client said, with the status that fits.
     init(_ error: GyreError) {
         var error = error

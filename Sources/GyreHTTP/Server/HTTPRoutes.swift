@@ -163,7 +163,7 @@ struct HTTPRoutes: Sendable {
         _ name: ObjectName, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
         try Self.checkMethod(of: request, [.get, .head, .put, .post, .delete])
-        let wanted = try ObjectRequest(name, query, request.headers, self.limits)
+        let wanted = try await self.objects.request(for: name, query, request.head)
         if Self.isRead(request) { return try await self.objects.read(wanted) }
         if request.method == .delete { return try await self.objects.delete(wanted) }
         return try await self.objects.store(wanted, body, ttl: try query.duration("ttl"), location: nil)
@@ -173,19 +173,21 @@ struct HTTPRoutes: Sendable {
         _ name: ObjectName, _ type: DataType, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
         try Self.checkMethod(of: request, [.get, .head, .post, .delete])
-        let wanted = try ObjectRequest(name, query, request.headers, self.limits)
+        let wanted = try await self.objects.request(for: name, query, request.head)
         guard request.method != .post || query.bytes("ttl") == nil else {
             throw Refusal.badRequest(
                 "an update of a counter, set or map cannot set a TTL; nothing was changed",
                 try: "omit ttl, and set the bucket property ttl_s instead")
         }
+        guard request.method != .post || !wanted.conditions.bindWrites else {
+            throw Refusal.badRequest(
+                "an update of a counter, set or map cannot be conditional; nothing was changed",
+                try: "omit If-Match, If-None-Match, If-Unmodified-Since and X-Riak-If-Not-Modified")
+        }
         switch (request.method, type) {
         case (.post, .counters): return try await self.objects.add(body, to: wanted)
         case (.post, _): return try await self.objects.change(type, body, wanted)
-        case (.delete, _):
-            // Types share their buckets here and not in Riak, so whoever clears one must not take the others along. Reading refuses those.
-            _ = try await type == .counters ? self.objects.count(wanted) : self.objects.show(type, wanted)
-            return try await self.objects.delete(wanted)
+        case (.delete, _): return try await self.objects.delete(wanted, type: type)
         case (_, .counters): return try await self.objects.count(wanted)
         default: return try await self.objects.show(type, wanted)
         }
@@ -218,7 +220,7 @@ struct HTTPRoutes: Sendable {
         place: (before: String, behind: String)
     ) async throws -> Answer {
         let name = try Self.newName(in: bucket)
-        let wanted = try ObjectRequest(name, query, request.headers, self.limits)
+        let wanted = try await self.objects.request(for: name, query, request.head)
         return try await self.objects.store(
             wanted, body, ttl: try query.duration("ttl"),
             location: "/\(place.before)/\(PercentText.encode(bucket.bytes))\(place.behind)/\(String(buffer: name.key))")

@@ -46,8 +46,8 @@ struct Query {
     /// - Throws: 400 for anything but a number from 1 on, `one`, `quorum`, `all` and `default`.
     func size(_ name: String) throws(Refusal) -> QuorumSize {
         guard let text = try self.text(name) else { return .standard }
-        // For PR, PW and DW, zero is what Riak says for none.
-        if text == "0", ["pr", "pw", "dw"].contains(name) { return .standard }
+        // For these, zero is what Riak says for none.
+        if text == "0", ["pr", "pw", "dw", "node_confirms"].contains(name) { return .standard }
         guard let size = QuorumSize(parsing: text) else {
             throw .badRequest("invalid \(name)=\(text.prefix(40)): expected \(QuorumSize.parsedForms)")
         }

@@ -68,6 +68,12 @@ package final class LocalClient: Sendable {
     /// The cluster's time, by which keys and fields expire. It is at least as recent as the node's last reply to this client.
     package var clusterTime: WallTime { self.board.clusterTime }
 
+    /// Whether this node and all its peers are known to sync each write before they acknowledge it.
+    package func allNodesSync() -> EventLoopFuture<Bool> {
+        let caller = self.caller
+        return self.loop.submit { caller.value.allNodesSync }
+    }
+
     /// Lets go of an object that a get holds under the name `id` (`GetRequest.hold`).
     package func release(_ id: RequestID) {
         let caller = self.caller
@@ -118,6 +124,7 @@ final class LocalCaller {
     var loop: any EventLoop { self.shell.loop }
     /// What the shell shows to others.
     var board: StatsSnapshot { self.shell.board }
+    var allNodesSync: Bool { self.shell.redis.allNodesSync }
 
     /// Hands `request` to the node; the promise is kept once, on this loop.
     func submit(

@@ -1,0 +1,45 @@
+import GyreClient
+import GyreMessages
+
+/// Riak's query parameters that make a request safer than its R, W, PR and PW do. They never lower a quorum. Pure value.
+struct SafetyParameters {
+    /// Whether the write must be synced to disk before it is acknowledged.
+    let requiresSync: Bool
+    private let leastReads: [QuorumSize]
+    private let leastWrites: [QuorumSize]
+    private let allowsFallbacks: Bool
+
+    init(_ query: Query) throws(Refusal) {
+        // The replicas that count toward a quorum are always distinct nodes, so `node_confirms` is a plain minimum.
+        let both = [try query.size("rw"), try query.size("node_confirms")]
+        self.leastReads = both.filter { $0 != .standard }
+        self.leastWrites = (both + [try query.size("dw")]).filter { $0 != .standard }
+        self.allowsFallbacks = try query.flag("sloppy_quorum", standard: true)
+        switch try query.text("sync_on_write") {
+        case nil, "default", "backend": self.requiresSync = false
+        case "one", "all": self.requiresSync = true
+        case let text?:
+            throw .badRequest("invalid sync_on_write=\(text.prefix(40)): expected one, all, backend or default")
+        }
+    }
+
+    /// Whether `raiseQuorums` can have an effect.
+    var affectQuorums: Bool { !self.leastWrites.isEmpty || !self.allowsFallbacks }
+
+    /// Raises the quorums of a request. The node refuses any that then exceeds N.
+    func raiseQuorums(of request: inout ObjectRequest, in bucket: Bucket) {
+        func count(_ size: QuorumSize, or standard: Int) -> Int { size.resolved(replicas: bucket.replicas) ?? standard }
+        func raise(_ size: inout QuorumSize, standard: Int, to minimums: [QuorumSize]) {
+            for minimum in minimums where count(minimum, or: 0) > count(size, or: standard) { size = minimum }
+        }
+        raise(&request.reads, standard: bucket.reads, to: self.leastReads)
+        raise(&request.writes, standard: bucket.writes, to: self.leastWrites)
+        guard !self.allowsFallbacks else { return }
+        if count(request.primaryReads, or: bucket.primaryReads) < count(request.reads, or: bucket.reads) {
+            request.primaryReads = .matching
+        }
+        if count(request.primaryWrites, or: bucket.primaryWrites) < count(request.writes, or: bucket.writes) {
+            request.primaryWrites = .matching
+        }
+    }
+}
