@@ -336,7 +336,8 @@ let package = Package(
             name: "gyre-torture",
             dependencies: [
                 "CLevelDB", "GyreBase", "GyreCausality", "GyreClient", "GyreLevelDB", "GyreMembership", "GyreMessages",
-                "GyreHistory", "GyreRing", "GyreRedis", "GyreStorage", "TestProcess", "TestRedis", nioCore, nioPosix,
+                "GyreHistory", "GyreRing", "GyreRedis", "GyreStorage", "TestProcess", "TestRedis", "TestSocket",
+                nioCore, nioPosix,
             ],
             path: "Tests/Tools/Torture",
             swiftSettings: settings

@@ -28,6 +28,8 @@ package struct HistoryCommand: Hashable, Sendable {
         case setIfPresent(String)
         /// `DEL` replies with 0 or 1.
         case delete
+        /// A delete of the native protocol replies with OK, whether or not the key existed.
+        case discard
         /// `GETDEL` replies with a string or null.
         case getDelete
         /// `INCRBY` replies with the new value.
@@ -62,6 +64,7 @@ extension HistoryCommand: CustomStringConvertible {
         case .setIfAbsent(let text): "SET \(self.key) \(text) NX"
         case .setIfPresent(let text): "SET \(self.key) \(text) XX"
         case .delete: "DEL \(self.key)"
+        case .discard: "delete \(self.key)"
         case .getDelete: "GETDEL \(self.key)"
         case .increment(let amount): "INCRBY \(self.key) \(amount)"
         case .decrementIfPositive: "DECR \(self.key) if positive"

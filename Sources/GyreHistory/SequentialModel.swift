@@ -20,6 +20,9 @@ extension HistoryCommand.Action {
             let count = value == nil ? 0 : 1
             value = nil
             return .integer(count)
+        case .discard:
+            value = nil
+            return .ok
         case .getDelete:
             let result = Self.readString(value)
             if result != .error { value = nil }
@@ -49,7 +52,9 @@ extension HistoryCommand.Action {
     var mayWrite: Bool {
         switch self {
         case .get, .range, .require: false
-        case .set, .setIfAbsent, .setIfPresent, .delete, .getDelete, .increment, .decrementIfPositive, .push, .pop: true
+        case .set, .setIfAbsent, .setIfPresent, .delete, .discard, .getDelete, .increment, .decrementIfPositive, .push,
+            .pop:
+            true
         }
     }
 
@@ -66,7 +71,7 @@ extension HistoryCommand.Action {
             (.setIfPresent(let text), .ok):
             .some(.string(text))
         case (.get, .null), (.setIfPresent, .null), (.delete, .integer), (.getDelete, .null), (.getDelete, .string),
-            (.pop, .null):
+            (.pop, .null), (.discard, .ok):
             .some(nil)
         case (.increment, .integer(let number)), (.decrementIfPositive, .integer(let number)):
             .some(.string(String(number)))

@@ -38,7 +38,8 @@ func unknown(_ began: Int64, _ ended: Int64, _ action: HistoryCommand.Action, is
             (.set("+1"), .ok), (.increment(by: 1), .error), (.set("\(Int.max)"), .ok), (.increment(by: 1), .error),
             (.delete, .integer(1)), (.pop, .null), (.range, .list([])), (.push("x"), .integer(1)),
             (.push("y"), .integer(2)), (.getDelete, .error), (.range, .list(["x", "y"])), (.pop, .string("x")),
-            (.pop, .string("y")), (.delete, .integer(0)),
+            (.pop, .string("y")), (.delete, .integer(0)), (.discard, .ok), (.set("e"), .ok), (.discard, .ok),
+            (.get, .null),
         ]
         var value: HistoryValue?
         for (index, step) in conversation.enumerated() {

@@ -12,6 +12,8 @@ final class TestCluster {
     private(set) var addresses: [String]
     /// Where each node serves Redis clients on 127.0.0.1; empty if they do not.
     private(set) var redisPorts: [UInt16]
+    /// Where each node serves HTTP on 127.0.0.1, including the spare node; empty if they do not.
+    let httpPorts: [UInt16]
     /// Further words for `gyre serve`, from the next start on.
     var options: [String] = []
     private var nodes: [NodeProcess?]
@@ -25,11 +27,12 @@ final class TestCluster {
         self.directory = NSTemporaryDirectory() + "gyre-torture-\(name)-\(getpid())"
         try FileManager.default.createDirectory(atPath: self.directory, withIntermediateDirectories: true)
         // In a network of its own nobody listens yet, and loopback is still down.
-        let portCount = 2 * (count + 1)
+        let portCount = 3 * (count + 1)
         let ports = isApart ? (0..<portCount).map { UInt16(20_000 + $0) } : try Self.freePorts(portCount)
         let addresses: [String] = (0...count).map { "\(isApart ? Network.host($0) : "127.0.0.1"):\(ports[$0])" }
         self.addresses = Array(addresses.prefix(count))
         self.redisPorts = speaksRedis ? Array(ports.suffix(count)) : []
+        self.httpPorts = speaksRedis ? Array(ports.dropFirst(count + 2).prefix(count + 1)) : []
         self.spare = (addresses[count], ports[count + 1])
         self.isApart = isApart
         self.nodes = Array(repeating: nil, count: count)
@@ -61,6 +64,7 @@ final class TestCluster {
         arguments += ["--listen", self.addresses[index], "--durability", "always"] + self.options
         for seed in seeds ?? Array(self.addresses.indices) { arguments += ["--seed", self.addresses[seed]] }
         if !self.redisPorts.isEmpty { arguments += ["--resp", "127.0.0.1:\(self.redisPorts[index])"] }
+        if !self.httpPorts.isEmpty { arguments += ["--http", "127.0.0.1:\(self.httpPorts[index])"] }
         let asOwnUser = ["/usr/bin/setpriv", "--reuid", "\(Network.user(index))", self.directory + "/gyre"]
         self.nodes[index] = try NodeProcess(
             arguments, files: self.data(index), command: self.isApart ? asOwnUser : [GyreProgram.path])

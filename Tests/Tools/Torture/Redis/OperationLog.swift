@@ -31,7 +31,11 @@ final class OperationLog: Sendable {
 
         let testedKeys = Set(completed.filter { $0.results?.contains(.null) == false }.map(\.commands[0].key))
         let untested = StrictRequest.keys.filter { !testedKeys.contains($0) }
-        return findings.map(\.description) + self.unexpectedReplies.withLock { $0 }
+        let unused = MixedClient.Interface.allCases.filter { interface in
+            !completed.contains { $0.client.hasSuffix(interface.label) }
+        }
+        return unused.map { "no operation \($0.label) succeeded" } + findings.map(\.description)
+            + self.unexpectedReplies.withLock { $0 }
             + untested.map { "no operation on \($0) succeeded" }
     }
 }

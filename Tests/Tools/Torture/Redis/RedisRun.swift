@@ -1,5 +1,6 @@
 import Foundation
 import GyreBase
+import GyreClient
 import Synchronization
 
 /// Redis clients count, lock, transact and pass jobs through all nodes while these fail; then their history is judged.
@@ -7,6 +8,7 @@ import Synchronization
 /// No judge knows a time limit: what is slow is waited for, and what got no answer may have happened or not.
 struct RedisRun {
     private static let roamingClientCount = 24
+    private static let mixedClientCount = 4
     private static let shownFindingsMax = 12
 
     private let seconds: Int
@@ -48,7 +50,8 @@ struct RedisRun {
         try await wait(Faults.patience, until: "the jobs are in their list") {
             Carousel.fill(port: self.cluster.redisPorts[0])
         }
-        let clients = self.startClients() + (self.isStrict ? self.startRoamingClients() : [])
+        var clients = self.startClients()
+        if self.isStrict { clients += try self.startRoamingClients() + self.startMixedClients() }
         defer { self.recorder.isOver.store(true, ordering: .relaxed) }
         try await self.serve(clients, rounds: 10)
         try await self.inflict(&faults)
@@ -92,6 +95,21 @@ struct RedisRun {
             }
         }
         return names
+    }
+
+    /// Starts the clients that share keys across all protocols, and returns their names.
+    private func startMixedClients() throws -> [String] {
+        let native = try self.cluster.makeClient()
+        let ports = zip(self.cluster.redisPorts, self.cluster.httpPorts).map { (redis: $0, http: $1) }
+        return (0..<Self.mixedClientCount).map { number in
+            let name = "m\(number + 1)"
+            let random = SeededRandom(seed: self.seed).split("mixed client", index: UInt64(number))
+            Thread.detachNewThread { [recorder = self.recorder] in
+                MixedClient(name: name, native: native, ports: ports, recorder: recorder, random: random).work()
+                recorder.next("ended")
+            }
+            return name
+        }
     }
 
     /// Starts the clients whose history is checked for linearizability, and returns their names.

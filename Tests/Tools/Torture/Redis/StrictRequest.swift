@@ -160,6 +160,7 @@ struct StrictRequest {
         case .push(let element): ["RPUSH", command.key, element]
         case .pop: ["LPOP", command.key]
         case .range: ["LRANGE", command.key, "0", "-1"]
+        case .discard: preconditionFailure("only the native protocol has a delete without a count")
         case .require: preconditionFailure("a requirement is sent as WATCH and GET before the transaction")
         }
     }
