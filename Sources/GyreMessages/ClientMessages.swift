@@ -88,6 +88,8 @@ package struct StatusReport: Hashable, Sendable {
     package static let deadMilliseconds = "dead_milliseconds_"
     /// The counter that is 1 if a degraded node answered without its disk. `keys`, `diskBytes` and `hints` are then unknown.
     package static let figuresMissing = "disk_figures_missing"
+    /// The counter that is 1 if the node has found a damaged file in its store.
+    package static let storeDamaged = "store_damaged"
     /// The counter that is 1 while the node is degraded and directs its clients to other nodes.
     package static let shedsClients = "sheds_clients"
     /// The counter of the nodes that the default read and write quorums require.

@@ -3,6 +3,22 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
+    /// Nodes that have found a damaged file in their store.
+    static func damagedStores(_ rows: [Row]) -> [String] {
+        rows.compactMap { row in
+            guard let report = row.report, report.counters.contains(where: { $0.name == StatusReport.storeDamaged })
+            else { return nil }
+            let name = row.record.name
+            let advice =
+                report.replicas > 1
+                ? "make sure that all other nodes are up and intact, then stop \(name), move its store directory away "
+                    + "and start it again"
+                : "no other node has this data, so keep the store and restore a backup into a new cluster"
+            return "a file in the store of \(name) is corrupt, so some of its data cannot be listed, repaired or "
+                + "transferred: \(advice)"
+        }
+    }
+
     /// Disks that will be full, or are. Equal replicas fill up together, so this comes long before anything is refused.
     static func scantDisks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in

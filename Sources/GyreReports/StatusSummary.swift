@@ -184,6 +184,7 @@ package struct StatusSummary: Sendable {
         problems += Self.openTransactions(rows)
         problems += Self.wrongClocks(rows)
         problems += Self.disputedClocks(rows)
+        problems += Self.damagedStores(rows)
         problems += Self.scantDisks(rows)
         problems += Self.largeCollections(rows)
         problems += Self.readOnlyCollections(status.reports)

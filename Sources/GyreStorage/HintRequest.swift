@@ -14,7 +14,7 @@ package enum HintRequest: Sendable {
     case read(target: NodeID, ObjectName, ReadDepth)
     /// Whole hints for `target` after an object, in storage order, at most `countMax` and, past the first, `bytesMax`
     /// bytes.
-    /// Reply: `listed`.
+    /// Replies: `listed`, or `refused(.corrupt)` if the scan meets a damaged block.
     case list(target: NodeID, after: ObjectName?, countMax: Int, bytesMax: Int)
     /// Removes a hint whose record still has `digest`; another one stays, since it holds more than was delivered. With nil,
     /// removes one that cannot be read. Reply: `dropped`.

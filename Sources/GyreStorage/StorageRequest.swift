@@ -109,13 +109,13 @@ package enum StorageRequest: Sendable {
     case checkpoint(StorageTag, trees: [ByteBuffer])
     /// Work on the hints kept for another node; replies as `HintRequest` says.
     indirect case hint(StorageTag, HintRequest)
-    /// Lists objects in storage order. Reply: `listed`.
+    /// Lists objects in storage order. Replies: `listed`, or `refused(.corrupt)` if the scan meets a damaged block.
     indirect case list(StorageTag, ObjectRange)
     /// Removes the versions that expired before a moment, and were written since a date if there is one, as one step; what they leave is their context, as after a delete.
     /// With `retires` they stay, retired. Replies: `merged`, `refused`.
     case collect(StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil, retires: Bool = false)
     /// Lists objects that are dead or whose time is up, by an index: what lives costs nothing. A request to the writer, whatever it
-    /// looks for: all that the answer shows is synced, with every `durability`. Reply: `listed`, with names and digests.
+    /// looks for: all that the answer shows is synced, with every `durability`. Replies as for `list`, with names and digests.
     indirect case endings(StorageTag, EndingRange)
     /// Removes objects that this node owns no longer and that their owners have: each only while it has the digest given, or, with
     /// nil, while it cannot be read. Reply: `removed`.
@@ -315,6 +315,8 @@ package struct StorageFigures: Hashable, Sendable {
     package var diskBytes: UInt64 = 0
     /// Records found corrupt since the start.
     package var corruptRecords: UInt64 = 0
+    /// Whether a file of the store was found damaged since the start. Healing its records does not repair the file.
+    package var isDamaged = false
     /// Group commits since the start, and the writes in them.
     package var commits: UInt64 = 0
     /// Writes in all group commits since the start.

@@ -13,10 +13,17 @@ struct TestDisk {
     private(set) var kept: Set<StorageRequest.Document> = []
     /// Objects that listings have looked at.
     private(set) var objectsListed = 0
+    /// Selects the requests that fail as if they had met a damaged block.
+    var refuses: (StorageRequest) -> Bool = { _ in false }
+    private(set) var refusals = 0
 
     init(hintBytesMax: UInt64 = 1 << 30) { self.engine = MemoryEngine(hintBytesMax: hintBytesMax) }
 
     mutating func answer(_ request: StorageRequest) -> StorageReply {
+        if self.refuses(request) {
+            self.refusals += 1
+            return StorageReply(tag: request.tag, outcome: .refused(.corrupt))
+        }
         if case .keep(_, let document, _) = request { self.kept.insert(document) }
         var replies: [StorageReply] = []
         self.engine.stage([request], into: &replies)

@@ -112,6 +112,6 @@ struct CrashTests {
     private func count(_ engine: LevelDBEngine) throws -> Int {
         var range = ObjectRange(first: Token(rawValue: 0), last: Token(rawValue: .max))
         (range.countMax, range.bytesMax) = (.max, .max)
-        return try engine.list(range).entries.count
+        return try required(engine.list(range)).entries.count
     }
 }

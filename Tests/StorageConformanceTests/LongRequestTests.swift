@@ -125,7 +125,7 @@ struct LongRequestTests {
         guard case .listed(let page)? = try writer.commitAll(resumed).first?.outcome else {
             return #expect(Bool(false), "the listing was postponed again")
         }
-        let wanted = try engine.list(self.scrub)
+        let wanted = try required(engine.list(self.scrub))
         #expect(page.entries.map(\.digest) == wanted.entries.map(\.digest))
         #expect(page.entries.map(\.footprint) == wanted.entries.map(\.footprint))
     }

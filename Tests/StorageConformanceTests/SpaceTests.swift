@@ -82,11 +82,11 @@ struct SpaceTests {
             try self.commit([request], &writer)
         }
         var stored: Int64 = 0
-        try engine.scan(from: ByteBuffer(bytes: [StorageTable.objects.rawValue])) { key, value in
+        let isIntact = try engine.scan(from: ByteBuffer(bytes: [StorageTable.objects.rawValue])) { key, value in
             stored += Int64(key.count + value.count)
             return .next
         }
-        #expect(stored > 0 && engine.counters.liveBytes.load(ordering: .relaxed) == stored)
+        #expect(isIntact && stored > 0 && engine.counters.liveBytes.load(ordering: .relaxed) == stored)
     }
 
     @Test func aFullDiskGetsEvenALittleGarbageBackWhereTheMergeFits() {

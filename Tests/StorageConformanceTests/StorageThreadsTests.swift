@@ -178,7 +178,7 @@ struct StorageThreadsTests {
         range.countMax = 100
         var isComplete = false
         while !isComplete {
-            let page = try engine.list(range)
+            let page = try required(engine.list(range))
             #expect(page.entries.count <= 100)
             names += page.entries.map(\.name)
             range.after = names.last
@@ -187,7 +187,7 @@ struct StorageThreadsTests {
         #expect(names.count == 250)
         #expect(zip(names, names.dropFirst()).allSatisfy { $0 < $1 })
         let middle = names[125]
-        let page = try engine.list(ObjectRange(first: middle.token, last: middle.token))
+        let page = try required(engine.list(ObjectRange(first: middle.token, last: middle.token)))
         #expect(page.entries.map(\.name) == [middle] && page.isComplete)
     }
 

@@ -13,7 +13,7 @@ extension LevelDBEngine {
         if case .page(let page) = outcome {
             self.counters.corruptRecords.wrappingAdd(UInt64(page.corruptNames.count), ordering: .relaxed)
         }
-        if outcome.hasLostBlocks, let damage = view.damage { self.counters.noteDamage(damage) }
+        if case .corrupt(let text)? = view.damage { self.counters.noteDamage(text) }
         return outcome
     }
 

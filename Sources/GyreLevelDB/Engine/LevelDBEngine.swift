@@ -197,26 +197,27 @@ package final class LevelDBEngine: Sendable {
             return held.map { RecordRules.read($0, depth: depth) }
         case .list(let target, let after, let countMax, let pageBytesMax):
             let limits = ListingLimits(recordBytesMax: bytesMax)
-            let page = try self.hints(for: target, after: after, countMax, pageBytesMax, within: limits)
-            return page.map(StorageOutcome.listed)
+            return try self.hints(for: target, after: after, countMax, pageBytesMax, within: limits)
         case .keep, .update, .drop:
             preconditionFailure("a write among the reads: `Mailbox.append` sorts by `isRead`")
         }
     }
 
-    /// Walks the store; blocks that LevelDB finds damaged are counted and left out, since what was in them is found missing by
-    /// whoever compares the listing with that of another replica.
+    /// Calls `body` for each entry from `start` on, and returns whether the scan was free of damage.
+    ///
+    /// LevelDB skips a damaged block and returns the overwritten and deleted entries that the block was hiding. If the
+    /// result is false, the caller must therefore trust neither the entries that `body` saw nor the absence of others.
     func scan(
-        from start: ByteBuffer, in view: StoreView? = nil,
-        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> ScanStep
-    ) throws(StorageFailure) {
-        if let view { return view.scan(from: start, body) }
+        from start: ByteBuffer, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> ScanStep
+    ) throws(StorageFailure) -> Bool {
         do { try self.database.scan(from: start, body) } catch {
             switch error {
             case .corrupt(let text): self.counters.noteDamage(text)
             case .unreadable(let text): throw StorageFailure("a scan of the store failed: \(text)")
             }
+            return false
         }
+        return true
     }
 
     // MARK: - Figures
@@ -231,6 +232,7 @@ package final class LevelDBEngine: Sendable {
         figures.tombstones = self.counters.tombstones.load(ordering: .relaxed)
         figures.diskBytes = Files.bytes(inDirectory: self.path)
         figures.corruptRecords = self.counters.corruptRecords.load(ordering: .relaxed)
+        figures.isDamaged = self.damage != nil
         figures.commits = self.counters.commits.load(ordering: .relaxed)
         figures.committedWrites = self.counters.committedWrites.load(ordering: .relaxed)
         let filter = self.filterFigures

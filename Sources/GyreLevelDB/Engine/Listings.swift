@@ -15,21 +15,22 @@ struct ListingLimits {
 
 extension LevelDBEngine {
     /// Objects of a range in storage order, up to its limits; blocks for disk reads and does not fill the block cache. `onRecord` gets
-    /// the whole record of each that can be read.
+    /// the whole record of each that can be read. Returns nil if the scan meets damage.
     package func list(
         _ range: ObjectRange, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
-    ) throws(StorageFailure) -> ObjectPage {
-        guard let page = try self.list(range, within: ListingLimits(), onRecord: onRecord) else {
-            preconditionFailure("a listing without limits has exceeded them")
+    ) throws(StorageFailure) -> ObjectPage? {
+        guard case .listed(let page)? = try self.list(range, within: ListingLimits(), onRecord: onRecord) else {
+            return nil
         }
         return page
     }
 
-    /// The same, or nil if the listing would exceed `limits`. Of a verified journal, `onRecord` gets only the tail.
+    /// Returns `listed`, `refused(.corrupt)` if the scan meets damage, or nil if the listing would exceed `limits`. Of a
+    /// verified journal, `onRecord` gets only the tail.
     func list(
         _ range: ObjectRange, within limits: ListingLimits, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
-    ) throws(StorageFailure) -> ObjectPage? {
-        guard let first = range.runs.first else { return ObjectPage() }
+    ) throws(StorageFailure) -> StorageOutcome? {
+        guard let first = range.runs.first else { return .listed(ObjectPage()) }
         let start = range.after.map { StorageKey.bytes(of: $0) } ?? StorageKey.lowerBound(of: first.lowerBound)
         var rest = range.runs[...]
         return try self.page(
@@ -49,7 +50,7 @@ extension LevelDBEngine {
 
     func hints(
         for target: NodeID, after: ObjectName?, _ countMax: Int, _ bytesMax: Int, within limits: ListingLimits
-    ) throws(StorageFailure) -> ObjectPage? {
+    ) throws(StorageFailure) -> StorageOutcome? {
         var start = StorageKey.lowerBound(ofHintsFor: target)
         if let after { RecordPlace(after, hintFor: target).setKey(&start) }
         return try self.page(from: start, countMax, bytesMax, .records, limits) { key in
@@ -75,7 +76,7 @@ extension LevelDBEngine {
         from start: ByteBuffer, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape, _ limits: ListingLimits,
         _ overBefore: WallTime? = nil,
         _ onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }, _ judge: (ByteBuffer) -> Listing
-    ) throws(StorageFailure) -> ObjectPage? {
+    ) throws(StorageFailure) -> StorageOutcome? {
         var page = ObjectPage()
         var limits = limits
         var isTooLong = false
@@ -83,7 +84,7 @@ extension LevelDBEngine {
         var looked = 0
         var scratch = ByteBuffer()
         var failure: StorageFailure?
-        try self.scan(from: start) { key, value in
+        let isIntact = try self.scan(from: start) { key, value in
             let name: ObjectName
             let key = ByteBuffer(bytes: key)
             switch judge(key) {
@@ -121,7 +122,8 @@ extension LevelDBEngine {
             return .next
         }
         if let failure { throw failure }
-        return isTooLong ? nil : page
+        guard isIntact else { return .refused(.corrupt) }
+        return isTooLong ? nil : .listed(page)
     }
 
     /// Reads as much of a record as a listing needs, and deducts that from `limits`. Returns nil if it exceeds them.

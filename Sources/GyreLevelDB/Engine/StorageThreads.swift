@@ -358,7 +358,7 @@ package final class StorageThreads: Sendable {
             return try self.engine.outcome(of: hint, scratch: &scratch, bytesMax: bytesMax)
         case .list(_, let range):
             let limits = ListingLimits(recordBytesMax: bytesMax, runBytesMax: bytesMax)
-            return try self.engine.list(range, within: limits).map(StorageOutcome.listed)
+            return try self.engine.list(range, within: limits)
         case .view(_, let number, let request):
             switch request {
             // Writes are paused until the view is open, so this must not wait behind the reads of another backup.

@@ -13,7 +13,7 @@ final class StoreView: @unchecked Sendable {
     private let pin: ValueFiles.Pin
 
     /// Whether the iterator has met a block that it could not read. LevelDB then reports an error after every move.
-    private(set) var damage: String?
+    private(set) var damage: LookupError?
 
     init(_ cursor: consuming LevelDBCursor, _ pin: ValueFiles.Pin) {
         self.cursor = cursor
@@ -31,7 +31,7 @@ final class StoreView: @unchecked Sendable {
             case .end: break scanning
             }
         }
-        do throws(LookupError) { try self.cursor.check() } catch { self.damage = error.description }
+        do throws(LookupError) { try self.cursor.check() } catch { self.damage = error }
     }
 
     /// The value under `key`.

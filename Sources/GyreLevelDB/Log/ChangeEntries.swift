@@ -12,7 +12,8 @@ extension CommitWriter {
     /// By a scan, which also finds what lies behind a damaged entry.
     private mutating func removeChanges(in range: Range<UInt64>) -> UInt64 {
         var (count, end) = (0, range.lowerBound)
-        try? self.engine.scan(from: ChangeLog.key(range.lowerBound)) { key, value in
+        // Every entry in the range is obsolete, so a failed scan can only leave some of them on the disk.
+        _ = try? self.engine.scan(from: ChangeLog.key(range.lowerBound)) { key, value in
             let key = ByteBuffer(bytes: key)
             guard key.readableBytesView.first == StorageTable.changes.rawValue,
                 let position: UInt64 = key.getInteger(at: 1), range.contains(position)
@@ -29,8 +30,11 @@ extension CommitWriter {
 extension LevelDBEngine {
     /// What cannot be read is a gap, which its reader makes up for.
     func changes(from start: UInt64, bytes: Int) -> LogPage {
-        let value = try? self.database.value(NodeRecord.changes.key)
-        let extent = value.flatMap { try? LogExtent(decoding: NodeRecord.changes.body($0)) }
-        return LogPage(extent ?? LogExtent(), from: start, bytes: bytes) { try? self.database.value(ChangeLog.key($0)) }
+        func value(_ key: ByteBuffer) -> ByteBuffer? {
+            guard case .value(let found)? = try? self.stored(key) else { return nil }
+            return found
+        }
+        let extent = value(NodeRecord.changes.key).flatMap { try? LogExtent(decoding: NodeRecord.changes.body($0)) }
+        return LogPage(extent ?? LogExtent(), from: start, bytes: bytes) { value(ChangeLog.key($0)) }
     }
 }

@@ -286,7 +286,7 @@ package struct CommitWriter: ~Copyable {
         case .hint(_, let hint): return try self.outcome(of: hint)
         case .remove(_, let objects): return try self.remove(objects)
         case .list(_, let range): return try self.list(range)
-        case .endings(_, let range): return .listed(try self.list(range))
+        case .endings(_, let range): return try self.list(range)
         case .lease(_, let ceiling):
             self.ceiling = max(self.ceiling, ceiling)
             return .leased(ceiling: ceiling)

@@ -60,13 +60,14 @@ struct ExpiryIndex {
     }
 
     /// The first entries of `range`, one more than it asks for when there are more; or else what lies behind the range.
+    /// Returns nil if the scan meets damage.
     mutating func entries(_ range: EndingRange, of engine: LevelDBEngine) throws(StorageFailure) -> (
         found: [Entry], behind: EndingPlace?
-    ) {
+    )? {
         var found: [Entry] = []
         var behind: EndingPlace?
         var first: Ending?
-        try engine.scan(from: self.start(of: range)) { key, value in
+        let isIntact = try engine.scan(from: self.start(of: range)) { key, value in
             guard key.first == StorageTable.endings.rawValue else { return .end }
             // No key that was written here is unreadable, and a spoilt one says nothing.
             guard let (ending, name) = try? StorageKey.ending(from: ByteBuffer(bytes: key)) else { return .next }
@@ -81,6 +82,7 @@ struct ExpiryIndex {
             found.append(Entry(name: name, ending: ending, digest: digest.map { RecordDigest(rawValue: $0) }))
             return found.count <= range.countMax ? .next : .end
         }
+        guard isIntact else { return nil }
         if case .expired(from: nil, _, _) = range { self.firstExpiry = first ?? Ending(rawValue: .max) }
         return (found, behind)
     }
@@ -88,10 +90,8 @@ struct ExpiryIndex {
     /// Whether there is an entry for this object and ending.
     mutating func has(_ entry: Entry, in engine: LevelDBEngine) throws(StorageFailure) -> Bool {
         self.setKey(entry.name, entry.ending)
-        do { return try engine.database.value(self.key) != nil } catch {
-            if case .unreadable(let text) = error { throw StorageFailure("a read from the store failed: \(text)") }
-            return false
-        }
+        guard case .value = try engine.stored(self.key) else { return false }
+        return true
     }
 
     private func start(of range: EndingRange) -> ByteBuffer {
@@ -122,10 +122,12 @@ extension CommitWriter {
     /// Answers from the index, after everything was synced: whoever collects tombstones relies on that none comes back to life.
     ///
     /// Each entry costs a look at its record, but for `passed`. One that is out of date is taken away and not shown.
-    mutating func list(_ range: EndingRange) throws(StorageFailure) -> ObjectPage {
+    mutating func list(_ range: EndingRange) throws(StorageFailure) -> StorageOutcome {
         var isOfIndex = false
         if case .passed = range { isOfIndex = true } else { try self.sync() }
-        let (entries, behind) = try self.endings.entries(range, of: self.engine)
+        guard let (entries, behind) = try self.endings.entries(range, of: self.engine) else {
+            return .refused(.corrupt)
+        }
         if range.isOfTombstones { self.mayWalk = true }
         var page = ObjectPage()
         if isOfIndex { page.nextEnding = behind }
@@ -150,28 +152,29 @@ extension CommitWriter {
             page.next = entries.last?.name
             page.nextEnding = entries.last.map { EndingPlace($0.ending, $0.name) }
         }
-        return page
+        return .listed(page)
     }
 
     /// Lists objects. An ordered listing, as those are that read through the whole store from time to time, also enters what an older
     /// program has left out of the index, and collections with hidden numbers, which would otherwise cost each write an entry.
     mutating func list(_ range: ObjectRange) throws(StorageFailure) -> StorageOutcome? {
-        guard range.isOrdered else { return .listed(try self.engine.list(range)) }
+        guard range.isOrdered else { return try self.engine.list(range, within: ListingLimits()) }
         var limits = ListingLimits(runBytesMax: self.shortBytesMax)
         if case .listing(let verified)? = self.longWrite { limits.verified = verified }
         var ending: [ExpiryIndex.Entry] = []
-        let page = try self.engine.list(range, within: limits) { name, record in
+        let outcome = try self.engine.list(range, within: limits) { name, record in
             if Siblings.hideNumbers(record.body) {
                 ending.append(ExpiryIndex.Entry(name: name, ending: .deleted, digest: record.digest))
             }
             guard let when = Ending(of: record) else { return }
             ending.append(ExpiryIndex.Entry(name: name, ending: when, digest: record.digest))
         }
-        guard let page else { return self.postpone() }
+        guard let outcome else { return self.postpone() }
+        guard case .listed = outcome else { return outcome }
         for entry in ending {
             guard let digest = entry.digest, try !self.endings.has(entry, in: self.engine) else { continue }
             self.endings.put(entry.name, entry.ending, digest, in: &self.batch)
         }
-        return .listed(page)
+        return outcome
     }
 }

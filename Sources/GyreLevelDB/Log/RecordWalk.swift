@@ -46,7 +46,9 @@ struct RecordWalk: ~Copyable {
         RecordPlace(name).setKey(&self.key)
         do { try self.move() } catch {
             switch error {
-            case .corrupt: self.isOver = true
+            case .corrupt(let text):
+                self.engine.counters.noteDamage(text)
+                self.isOver = true
             case .unreadable(let text): throw StorageFailure("a scan of the store failed: \(text)")
             }
             return nil

@@ -100,29 +100,44 @@ extension LevelDBEngine {
     func runs(of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil) throws(StorageFailure) -> [(
         end: Int, value: ByteBuffer
     )] {
-        var runs: [(end: Int, value: ByteBuffer)] = []
-        try self.scanRuns(of: name, from: start, to: end, in: view) { runs.append(($0, ByteBuffer(bytes: $1))) }
-        return runs
+        try self.mapRuns(of: name, from: start, to: end, in: view) { (end: $0, value: ByteBuffer(bytes: $1)) }
     }
 
-    /// Calls `body` with the end and the stored value of each of these runs.
-    func scanRuns(
+    /// Applies `transform` to the end and the stored value of each of these runs.
+    ///
+    /// Near a damaged block, only the runs that a lookup confirms are returned, and a reader notices the missing ones by
+    /// their offsets. If all were refused, a journal would remain corrupt after every heal.
+    func mapRuns<Run>(
         of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil,
-        _ body: (Int, UnsafeRawBufferPointer) -> Void
-    )
-        throws(StorageFailure)
-    {
+        _ transform: (Int, UnsafeRawBufferPointer) -> Run?
+    ) throws(StorageFailure) -> [Run] {
         let prefix = Array(StorageKey.run(of: name, end: 0).readableBytesView.dropLast(4))
-        try self.scan(from: StorageKey.run(of: name, end: start + 1), in: view) { key, value in
+        let first = StorageKey.run(of: name, end: start + 1)
+        var runs: [Run] = []
+        func visit(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> ScanStep {
             let isLong = key.count == prefix.count + 12
             guard key.count == prefix.count + 4 || isLong, key.starts(with: prefix) else { return .end }
             let own =
                 isLong
                 ? Int(clamping: UInt64(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count + 4, as: UInt64.self)))
                 : Int(UInt32(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count, as: UInt32.self)))
-            body(own, value)
+            if let run = transform(own, value) { runs.append(run) }
             return own < end ? .next : .end
         }
+        if let view {
+            // A view remembers damage, and is then rejected as a whole.
+            view.scan(from: first, visit)
+            return runs
+        }
+        if try self.scan(from: first, visit) { return runs }
+        runs = []
+        _ = try self.scan(from: first) { key, value in
+            guard key.starts(with: prefix) else { return .end }
+            // A lookup fails if the damage may hide a newer entry. The run then counts as missing.
+            let current = try? self.database.value(ByteBuffer(bytes: key))
+            return current == ByteBuffer(bytes: value) ? visit(key, value) : .next
+        }
+        return runs
     }
 }
 

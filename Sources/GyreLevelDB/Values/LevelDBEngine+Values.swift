@@ -78,23 +78,30 @@ extension LevelDBEngine {
         return known.place == place && known.token == name.token
     }
 
-    /// What of a file LevelDB still names, in the order of offsets.
-    func places(inFile number: UInt64) throws(StorageFailure) -> [ValuePlace] {
+    /// The places in a file that the index lists, in the order of offsets. Returns nil if that part of the index is damaged.
+    func places(inFile number: UInt64) throws(StorageFailure) -> [ValuePlace]? {
+        let start = ValuePlace(file: number, offset: 0, length: 0).key
+        let prefix = start.readableBytesView.dropLast(MemoryLayout<UInt64>.size)
         var places: [ValuePlace] = []
-        try self.scan(from: ValuePlace(file: number, offset: 0, length: 0).key) { key, value in
-            guard let (place, _) = ValuePlace.entry(ByteBuffer(bytes: key), ByteBuffer(bytes: value)),
-                place.file == number
-            else { return .end }
+        var isDecodable = true
+        let isIntact = try self.scan(from: start) { key, value in
+            guard key.starts(with: prefix) else { return .end }
+            guard let (place, _) = ValuePlace.entry(ByteBuffer(bytes: key), ByteBuffer(bytes: value)) else {
+                self.counters.noteDamage("the index of value file \(number) has an invalid entry")
+                isDecodable = false
+                return .end
+            }
             places.append(place)
             return .next
         }
-        return places
+        return isIntact && isDecodable ? places : nil
     }
 
     /// Gives the disk back what large records took that were replaced or removed. Where that `mayWait`, some is left for the next call.
     func sweepValues(mayWait: Bool = true) throws(StorageFailure) {
         for (number, lost) in self.values.due() {
-            let living = try self.places(inFile: number)
+            // Without the complete index, any part of the file may still be in use.
+            guard let living = try self.places(inFile: number) else { continue }
             // A view that is opened after this check refers only to places that are in `living`.
             if self.values.isPinned(number) {
                 self.values.putOff(number)

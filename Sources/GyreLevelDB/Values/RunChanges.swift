@@ -61,11 +61,11 @@ struct NewRun: Sendable {
 extension LevelDBEngine {
     /// The runs that contain only obsolete entries. The commit under way must not have changed the object's runs.
     func runs(of name: ObjectName, with entries: ObsoleteEntries) throws(StorageFailure) -> [ObsoleteRun] {
-        var runs: [ObsoleteRun] = []
-        try self.scanRuns(of: name, from: entries.range.lowerBound, to: entries.range.upperBound) { end, value in
-            guard end <= entries.range.upperBound else { return }
+        let range = entries.range
+        var runs: [ObsoleteRun] = try self.mapRuns(of: name, from: range.lowerBound, to: range.upperBound) { end, value in
+            guard end <= range.upperBound else { return nil }
             let place = value.count == ValuePlace.bytes ? ValuePlace(ByteBuffer(bytes: value)) : nil
-            runs.append(ObsoleteRun(key: StorageKey.run(of: name, end: end), valueBytes: value.count, place: place))
+            return ObsoleteRun(key: StorageKey.run(of: name, end: end), valueBytes: value.count, place: place)
         }
         for index in runs.indices {
             guard let place = runs[index].place, try !self.isIndexed(place, for: name) else { continue }

@@ -37,7 +37,10 @@ extension Node {
     /// The disk has named some.
     mutating func onExpiredListed(_ outcome: StorageOutcome) {
         self.tombstones.expiring -= 1
-        guard case .listed(let page) = outcome else { return }
+        guard case .listed(let page) = outcome else {
+            self.tombstones.expiryAt = self.now.instant.advanced(by: Self.failedScanDelay)
+            return
+        }
         let place = self.tombstones.expiryPlace
         self.tombstones.expiryPassed = place.flatMap { place in
             page.nextEnding.map { $0.ending.rawValue - min($0.ending.rawValue, place.ending.rawValue) }

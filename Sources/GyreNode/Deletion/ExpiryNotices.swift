@@ -78,7 +78,13 @@ extension Node {
     mutating func onNoticesListed(_ outcome: StorageOutcome) {
         guard let moment = self.notices.moment else { return }
         self.notices.moment = nil
-        guard case .listed(let page) = outcome else { return }
+        guard case .listed(let page) = outcome else {
+            // These notices are lost, but those after the damaged part of the index need not be.
+            let end = Ending(rawValue: moment.milliseconds + 1)
+            if self.notices.place.ending < end { self.notices.place = EndingPlace(end) }
+            self.notices.lookAt = self.now.instant.advanced(by: Self.failedScanDelay)
+            return
+        }
         let place = page.nextEnding ?? EndingPlace(Ending(rawValue: moment.milliseconds + 1))
         // A clock that was set back would tell all once more.
         self.notices.place = place.ending < self.notices.place.ending ? self.notices.place : place

@@ -64,7 +64,8 @@ extension Node {
 
     /// The disk has listed tombstones; all that it shows is synced.
     private mutating func onTombstonesListed(_ round: UInt64, _ outcome: StorageOutcome) {
-        guard let part = self.tombstones.part, part.number == round, case .listed(let page) = outcome else { return }
+        guard let part = self.tombstones.part, part.number == round else { return }
+        guard case .listed(let page) = outcome else { return self.leaveTombstones() }
         let listed = page.entries.compactMap { self.offer($0) }
         self.tombstones.part?.setListed(listed)
         let marks = listed.map(\.mark)

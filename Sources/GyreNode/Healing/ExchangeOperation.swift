@@ -58,6 +58,10 @@ struct ExchangeOperation {
     let purpose: ExchangePurpose
     /// Whether the peer is not a current owner of the partition, so that nothing is sent to it.
     var isFetchOnly = false
+    /// Whether objects were requested. From then on, `notReady` means that the peer cannot list them.
+    var hasBegunListing = false
+    /// Whether one side could not list its objects. A repair then fails at once, because damage does not go away.
+    var wasListingRefused = false
     /// Whether something that was fetched could not be merged here; with `needsFullDelivery`, also something that was sent.
     var hasLeftOut = false
     var machine: ExchangeMachine

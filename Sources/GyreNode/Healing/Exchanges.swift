@@ -120,6 +120,7 @@ extension Node {
 
     private mutating func fetchPage(_ index: Int, _ step: ExchangeMachine.Step) {
         self.healing.exchanges[index].held = nil
+        self.healing.exchanges[index].hasBegunListing = true
         self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout)
         if case .copy(let listing) = step {
             if self.healing.exchanges[index].purpose.isRingChange {
@@ -154,6 +155,7 @@ extension Node {
         self.count(index, answer.bytes)
         let partition = self.healing.exchanges[index].partition
         switch answer {
+        case .notReady where self.healing.exchanges[index].hasBegunListing: self.failListing(index)
         case .same, .inners, .notReady, .leaves:
             guard let tree = self.trees.forest.tree(of: partition) else {
                 let step = self.healing.exchanges[index].machine.onFailure(.notReady)
@@ -220,7 +222,8 @@ extension Node {
     }
 
     private mutating func onExchangeList(_ tag: UInt64, _ outcome: StorageOutcome) {
-        guard let index = self.healing.exchanges.index(of: tag), case .listed(let page) = outcome else { return }
+        guard let index = self.healing.exchanges.index(of: tag) else { return }
+        guard case .listed(let page) = outcome else { return self.failListing(index) }
         let entries = self.soundEntries(of: page)
         // A page of which nothing can be read leads no further; what is behind it is compared when it was healed.
         let isStuck = entries.isEmpty && !page.isComplete
@@ -230,6 +233,13 @@ extension Node {
             : self.healing.exchanges[index].machine.onOwnKeys(
                 KeyPage(
                     entries: entries.map { KeyEntry(name: $0.name, digest: $0.digest) }, complete: page.isComplete))
+        self.follow(index, next)
+    }
+
+    /// Ends an exchange in which one side cannot list its objects.
+    private mutating func failListing(_ index: Int) {
+        self.healing.exchanges[index].wasListingRefused = true
+        let next = self.healing.exchanges[index].machine.onFailure()
         self.follow(index, next)
     }
 

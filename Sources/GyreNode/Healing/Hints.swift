@@ -153,8 +153,12 @@ extension Node {
     }
 
     private mutating func onHintList(_ target: NodeID, _ outcome: StorageOutcome) {
-        guard let index = self.handoff.index(of: target), case .listed(let page) = outcome else { return }
+        guard let index = self.handoff.index(of: target) else { return }
         self.handoff[index].isListing = false
+        guard case .listed(let page) = outcome else {
+            self.handoff[index].isLast = true
+            return self.deliveryEnded(target, failed: true)
+        }
         if page.entries.isEmpty, self.handoff[index].cursor == nil, !self.handoff[index].hasNews {
             // A hint that is being kept right now puts its target back when it is durable.
             return self.handoff.remove(at: index)

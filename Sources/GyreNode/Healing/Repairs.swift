@@ -312,7 +312,7 @@ extension Node {
         default:
             if purpose.isRingChange { self.visit(.comparisonFailed) }
             // What was settled stays settled; another attempt goes on from there.
-            if self.isReachable(operation.peer) || purpose.isVital {
+            if self.isReachable(operation.peer) && !operation.wasListingRefused || purpose.isVital {
                 self.postpone(index, pair)
             } else {
                 self.healing.plans[index].counts.failed += 1

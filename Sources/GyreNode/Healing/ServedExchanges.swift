@@ -134,7 +134,10 @@ extension Node {
     }
 
     private mutating func onServedList(_ asker: ExchangeAsker, isWhole: Bool, _ outcome: StorageOutcome) {
-        guard case .listed(let page) = outcome else { return }
+        guard case .listed(let page) = outcome else {
+            if case .client(let target) = asker { return self.answer(target, .failed(.corrupt)) }
+            return self.answer(asker, .notReady)
+        }
         let entries = self.soundEntries(of: page)
         let answer: ExchangeAnswer
         if entries.isEmpty, !page.isComplete {

@@ -67,6 +67,8 @@ struct TreeState {
     /// Where the next partition to build is looked for.
     private var buildCursor = 0
     private var suspects: [LeafID] = []
+    /// The partitions in which a scan has met damage. They are not scanned again until the node restarts.
+    private(set) var damaged: Set<Int> = []
 
     init(options: TreeOptions, shape: MerkleShape, salt: MerkleSalt) {
         self.options = options
@@ -75,7 +77,7 @@ struct TreeState {
         self.countMax = options.scanCountMax
     }
 
-    /// Whether all trees are built, and all buckets found.
+    /// Whether all trees are built, and all buckets found, except in damaged partitions.
     var isReady: Bool { self.buildCursor >= self.forest.shape.partitionCount }
 
     /// A copy of the trees without those that may be wrong. It shares their storage until they change.
@@ -85,13 +87,24 @@ struct TreeState {
         }
         var forest = self.forest
         for suspect in self.suspects { forest.drop(suspect.partition) }
+        for partition in self.damaged.sorted() { forest.drop(partition) }
         return forest
     }
 
     /// Notes that a leaf must be built anew.
     mutating func suspect(_ leaf: LeafID) {
-        guard self.suspects.count < self.options.suspectsMax, !self.suspects.contains(leaf) else { return }
+        guard self.suspects.count < self.options.suspectsMax, !self.suspects.contains(leaf),
+            !self.damaged.contains(leaf.partition)
+        else { return }
         self.suspects.append(leaf)
+    }
+
+    /// Stops scanning a partition. Its tree is neither completed nor corrected.
+    mutating func markDamaged(_ partition: Int) {
+        self.damaged.insert(partition)
+        self.suspects.removeAll { $0.partition == partition }
+        // The scrub can no longer complete the expiry index, so it must not record that it has.
+        self.lacksEndings = false
     }
 
     /// What to scan next; nil when nothing is due.
@@ -103,6 +116,10 @@ struct TreeState {
         }
         let all = MerkleShape.leavesPerPartition
         while !self.isReady {
+            if self.damaged.contains(self.buildCursor) {
+                self.buildCursor += 1
+                continue
+            }
             switch self.forest.state(of: self.buildCursor) {
             case .ready:
                 guard let leaf = self.buckets.nextLeaf(of: self.buildCursor) else {
@@ -119,6 +136,10 @@ struct TreeState {
             }
         }
         guard now >= self.scrubAt else { return nil }
+        if self.damaged.contains(self.scrubbed.partition) {
+            self.advanceScrub(by: all - self.scrubbed.leaf, at: now)
+            return nil
+        }
         return Scan(
             purpose: .scrub, partition: self.scrubbed.partition, leaves: self.scrubbed.leaf..<all, began: now)
     }

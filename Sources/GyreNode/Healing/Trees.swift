@@ -95,8 +95,12 @@ extension Node {
     }
 
     private mutating func onScanned(_ outcome: StorageOutcome) {
-        guard let scan = self.trees.scan, case .listed(let page) = outcome else { return }
+        guard let scan = self.trees.scan else { return }
         self.trees.scan = nil
+        guard case .listed(let page) = outcome else {
+            self.disk.isDamaged = true
+            return self.trees.markDamaged(scan.partition)
+        }
         let shape = self.trees.forest.shape
         var leaves = scan.leaves
         if !page.isComplete, let last = page.entries.last {

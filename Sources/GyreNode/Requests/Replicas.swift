@@ -121,6 +121,7 @@ extension Node {
         self.status.lookingSince = nil
         self.lookAtFigures()
         guard case .figures(let figures) = outcome else { return }
+        if figures.isDamaged { self.disk.isDamaged = true }
         let report = self.report(figures)
         for asker in served { self.answer(asker, .status(report)) }
     }
@@ -173,6 +174,7 @@ extension Node {
         counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
         counters += self.timeCounters + self.healing.missedWrites.counters
         if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
+        if figures.isDamaged { counters.append(StatusReport.Counter(name: StatusReport.storeDamaged, value: 1)) }
         let quorumNodes = max(self.quorum.reads, self.quorum.writes)
         counters.append(StatusReport.Counter(name: StatusReport.quorumNodes, value: UInt64(quorumNodes)))
         let strictness = self.strictnessFigures()

@@ -68,7 +68,7 @@ extension Node {
         _ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int, rest: ListPosition?,
         _ outcome: StorageOutcome
     ) {
-        guard case .listed(let page) = outcome else { return }
+        guard case .listed(let page) = outcome else { return self.tell(node, tag, .refused) }
         var next = rest
         if let name = page.next {
             let position = ListPosition(of: name.token)

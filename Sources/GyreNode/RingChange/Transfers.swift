@@ -211,7 +211,12 @@ extension Node {
 
     /// The disk has listed a page of what is to be removed.
     mutating func onHandoverList(_ partition: Int, _ outcome: StorageOutcome) {
-        guard let index = self.removal(of: partition), case .listed(let page) = outcome else { return }
+        guard let index = self.removal(of: partition) else { return }
+        guard case .listed(let page) = outcome else {
+            self.ringChange.handovers[index].isRemoving = false
+            self.ringChange.handovers[index].retryAt = self.now.instant.advanced(by: Self.failedScanDelay)
+            return
+        }
         self.visit(.removalListed)
         if page.entries.isEmpty {
             guard self.ringChange.handovers[index].removedUpTo == nil else {

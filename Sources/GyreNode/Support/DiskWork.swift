@@ -129,6 +129,9 @@ enum RingWork {
 }
 
 extension Node {
+    /// How long background work waits before it repeats a scan that has met damage.
+    static let failedScanDelay = TimeSpan.seconds(1)
+
     /// The tag under which the disk is asked to do `work`.
     mutating func diskTag(_ work: DiskWork) -> StorageTag { StorageTag(rawValue: self.diskWork.insert(work)) }
 

@@ -59,6 +59,8 @@ struct StatusQueue {
 struct DiskSpace {
     var room: DiskRoom?
     var isFull = false
+    /// Whether the store is known to have a damaged file.
+    var isDamaged = false
     /// Whether large records may lie in files of their own, here and everywhere.
     var keepsValueFiles = false
 

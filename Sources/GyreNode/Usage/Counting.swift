@@ -15,6 +15,8 @@ struct UsageState {
     var table: UsageTable
     /// What the look under way is about.
     var moment: WallTime?
+    /// After a failed scan of the index, only a request starts another one before this time.
+    var retryAt = Instant.start
     /// Who waits until no key counts that had expired when they asked.
     var askers: [(bucket: ByteBuffer, target: ReplyTarget, at: WallTime)] = []
     /// Since when partitions are scanned for their largest keys alone, and when that may begin again.
@@ -31,8 +33,8 @@ extension Node {
         guard !self.usage.table.wanted.isEmpty, self.trees.options.isOn, self.trees.scan == nil,
             self.now.instant >= self.trees.nextAt
         else { return nil }
-        let leaving = Set(self.ringChange.handovers.map(\.partition))
-        guard let partition = self.usage.table.wanted.last(where: { !leaving.contains($0) }) else { return nil }
+        let skipped = self.trees.damaged.union(self.ringChange.handovers.map(\.partition))
+        guard let partition = self.usage.table.wanted.last(where: { !skipped.contains($0) }) else { return nil }
         let leaves = self.usage.table.nextLeaf(of: partition)..<MerkleShape.leavesPerPartition
         return TreeState.Scan(purpose: .buckets, partition: partition, leaves: leaves, began: self.now.instant)
     }
@@ -40,7 +42,9 @@ extension Node {
     /// Writes the counts down for the next life, which takes them for true where the hash trees are still the same.
     mutating func checkpointUsage() {
         let forest = self.trees.forest
-        let document = self.usage.table.document { forest.root(of: $0) }
+        // Without counts, the next start scans all objects. A restart therefore does not hide the damage.
+        let table = self.disk.isDamaged ? UsageTable(shape: forest.shape) : self.usage.table
+        let document = table.document { forest.root(of: $0) }
         self.store(.keep(self.diskTag(.note), document: .usage, document))
     }
 
@@ -51,7 +55,7 @@ extension Node {
             self.usage.refillAt = self.now.instant.advanced(by: self.now.instant.since(began) * 20)
             self.usage.refillBegan = nil
         }
-        if self.usage.moment == nil,
+        if self.usage.moment == nil, self.now.instant >= self.usage.retryAt || !self.usage.askers.isEmpty,
             let range = self.usage.table.nextLook(at: self.now.wall, countMax: UsageState.lookMax)
         {
             self.usage.moment = self.now.wall
@@ -62,7 +66,14 @@ extension Node {
 
     /// The index has named keys that have expired.
     mutating func onExpiredCounted(_ outcome: StorageOutcome) {
-        guard let moment = self.usage.moment.take(), case .listed(let page) = outcome else { return }
+        guard let moment = self.usage.moment.take() else { return }
+        guard case .listed(let page) = outcome else {
+            self.usage.retryAt = self.now.instant.advanced(by: Self.failedScanDelay)
+            let askers = self.usage.askers
+            self.usage.askers = []
+            for asker in askers { self.answer(asker.target, .failed(.corrupt)) }
+            return
+        }
         self.usage.table.onLooked(page, at: moment)
         self.answerCounts()
         if !page.isComplete || !self.usage.askers.isEmpty { self.continueUsage() }

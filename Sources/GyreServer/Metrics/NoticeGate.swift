@@ -58,6 +58,7 @@ extension NodeShell {
     func noticeDamage(_ damage: String?) {
         guard let damage, damage != self.notices.damage else { return }
         self.notices.damage = damage
-        self.notice("a file in the store is corrupt", ["reason": "\(damage)"], level: .warning)
+        // This runs once a second, and must not be suppressed by notices about connections.
+        self.log.warning("a file in the store is corrupt; run 'gyre status' for advice", metadata: ["reason": "\(damage)"])
     }
 }
