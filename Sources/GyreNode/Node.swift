@@ -80,6 +80,7 @@ package struct Node: ~Copyable {
     var disk = DiskSpace()
     /// What waits until the cluster has formed.
     var early: [EarlyRequest] = []
+    var startup: StartupQueue
     /// The traces that operations in flight belong to.
     var traces = TraceTable()
     var draining = false
@@ -140,6 +141,7 @@ package struct Node: ~Copyable {
         self.ringChange = ringChange
         self.tombstones = TombstoneState(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
         self.peers = Peers(reachable: [me.node])
+        self.startup = StartupQueue(of: me.node, at: now.instant)
         self.monitor = HealthMonitor(at: now.instant)
         self.clocks = Clocks(of: me.node, at: now, expiryDelay: options.deletion.expiryDelay)
         self.dots = DotSource(
@@ -236,10 +238,10 @@ package struct Node: ~Copyable {
         if let pause = self.monitor.noteStep(at: now.instant) { self.peers.watch.excuse(pause) }
         switch input {
         case .client(let address, let request, let timeout):
-            self.onRequest(request, .client(address), timeout: timeout)
+            self.receive(request, .client(address), timeout: timeout)
         case .tracedClient(let address, let request, let timeout, let trace):
             self.traces.incoming = trace
-            self.onRequest(request, .client(address), timeout: timeout)
+            self.receive(request, .client(address), timeout: timeout)
             self.traces.incoming = nil
         case .release(let id): self.release(id)
         case .renew(let id): self.renew(id)
@@ -330,8 +332,7 @@ package struct Node: ~Copyable {
             if case .record(let record) = outcome { self.observe(record) }
             self.onFetched(from: node, tag, outcome)
         case .forward(let tag, let timeoutMilliseconds, let request):
-            self.onRequest(
-                request, .peer(node, tag: tag), timeout: .milliseconds(Int64(timeoutMilliseconds)))
+            self.receive(request, .peer(node, tag: tag), timeout: .milliseconds(Int64(timeoutMilliseconds)))
         case .forwarded(let tag, let response):
             self.onForwarded(from: node, tag, response)
         case .hint(let tag, let target, let name, let record):
@@ -395,6 +396,7 @@ package struct Node: ~Copyable {
         // A node that has stood still may not have read yet what peers have said.
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
+        self.continueStartup()
         self.continueCuts()
         self.answerStatusWithoutDisk()
         self.expireOperations()

@@ -95,7 +95,7 @@ extension Node {
 
     /// The operations that count toward `NodeOptions.inFlightMax`.
     package var inFlight: Int {
-        var total = self.early.count
+        var total = self.early.count + self.startup.count
         for kind in OperationKind.allCases { total += self.load(of: kind) }
         return total
     }
@@ -119,7 +119,7 @@ extension Node {
 
     /// Whether a client still waits for an answer. A node finishes a stop, or leaves its cluster, only when this is false.
     var hasWaitingClients: Bool {
-        !self.early.isEmpty || OperationKind.allCases.contains { self.hasWaitingClients(for: $0) }
+        !self.early.isEmpty || self.startup.count > 0 || OperationKind.allCases.contains { self.hasWaitingClients(for: $0) }
     }
 
     private func hasWaitingClients(for kind: OperationKind) -> Bool {

@@ -53,6 +53,7 @@ extension Node {
                     && !self.peers.stalled.contains($0)
             } + [self.me]
         self.peers.reachable.sort()
+        self.startup.noteReachable(self.peers.reachable)
         self.renewClocks(atPeersMissingFrom: earlier)
     }
 
