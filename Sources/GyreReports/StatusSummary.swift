@@ -128,7 +128,7 @@ package struct StatusSummary: Sendable {
         self.rebuild = RebuildSummary(status, change)
         self.clusterProblems =
             Self.problems(self.rows, status) + self.rebuild.problems + Self.blocked(self.rows, status, change)
-            + regions.problems
+            + regions.problems + self.strictness.problems
     }
 
     /// The one word for a member in the eyes of one node.

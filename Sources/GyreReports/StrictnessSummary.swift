@@ -15,6 +15,8 @@ package struct StrictnessSummary: Sendable {
     package let nodesSilent: [String]
     /// What the cluster does not guarantee and how to change that, or why `strict-redis` must stay on; nil if neither applies.
     package let note: String?
+    /// One sentence for each node whose default quorums defeat `strict-redis`.
+    package let problems: [String]
 
     private let inForce: StrictnessFigures.Count
     private let waiting: StrictnessFigures.Count
@@ -33,7 +35,12 @@ package struct StrictnessSummary: Sendable {
         self.nodesOn = nodes.filter(\.figures.isRedisStrict).map(\.name)
         self.nodesOff = nodes.filter { !$0.figures.isRedisStrict }.map(\.name)
         self.nodesSilent = silent
-        self.note = Self.note(status.reports)
+        let notes = [Self.note(status.reports), Self.propertiesNote(all)].compactMap { $0 }
+        self.note = notes.isEmpty ? nil : notes.joined(separator: " ")
+        self.problems = nodes.filter { $0.figures.weakenedByOptions > 0 }.map { node in
+            "strict-redis is on, but Redis databases are not strict, because the default R or W of \(node.name) is "
+                + "below a majority: restart it without --r and --w, or run 'gyre strict-redis off'"
+        }
 
         var inForce = StrictnessFigures().inForce
         inForce.databases = all.map(\.inForce.databases).min() ?? 0
@@ -48,6 +55,12 @@ package struct StrictnessSummary: Sendable {
         let differing = nodes.filter { $0.figures.inForce.total &+ $0.figures.waiting.total < total }.map(\.name)
         let step = all.compactMap(\.wait).min { $0.rawValue < $1.rawValue } ?? .awaitsNodes
         self.wait = waiting.total == 0 ? nil : Self.text(of: step, silent: silent, differing: differing)
+    }
+
+    private static func propertiesNote(_ figures: [StrictnessFigures]) -> String? {
+        guard let count = figures.map(\.weakenedByProperties).max(), count > 0 else { return nil }
+        return "strict-redis is on, but bucket properties override it for "
+            + "\(countText(Int(clamping: count), "Redis database")). To see them, run 'gyre bucket list'."
     }
 
     private static func note(_ reports: [StatusReport]) -> String? {

@@ -26,6 +26,10 @@ package struct StrictnessFigures: Hashable, Sendable {
     package var wait: StrictGuarantee?
     /// Redis databases that allow fallbacks only because `strict-redis` is off.
     package var sloppyByDefault: UInt64 = 0
+    /// Redis databases that are not strict despite `strict-redis`, because of this node's default R or W.
+    package var weakenedByOptions: UInt64 = 0
+    /// Redis databases that are not strict despite `strict-redis`, because of their bucket properties.
+    package var weakenedByProperties: UInt64 = 0
     /// Whether the ring, or the one that it changes to, has more than N nodes.
     package var exceedsReplicas = false
 
@@ -37,6 +41,8 @@ package struct StrictnessFigures: Hashable, Sendable {
         static let bucketsWaiting = "strict_buckets_waiting"
         static let wait = "strict_wait_step"
         static let sloppyByDefault = "databases_sloppy_by_default"
+        static let weakenedByOptions = "databases_weakened_by_options"
+        static let weakenedByProperties = "databases_weakened_by_properties"
         static let exceedsReplicas = "ring_exceeds_replicas"
     }
 
@@ -54,6 +60,8 @@ package struct StrictnessFigures: Hashable, Sendable {
         self.waiting.buckets = value(Name.bucketsWaiting) ?? 0
         self.wait = StrictGuarantee(rawValue: UInt8(clamping: value(Name.wait) ?? 0))
         self.sloppyByDefault = value(Name.sloppyByDefault) ?? 0
+        self.weakenedByOptions = value(Name.weakenedByOptions) ?? 0
+        self.weakenedByProperties = value(Name.weakenedByProperties) ?? 0
         self.exceedsReplicas = value(Name.exceedsReplicas) == 1
     }
 
@@ -67,6 +75,8 @@ package struct StrictnessFigures: Hashable, Sendable {
             StatusReport.Counter(name: Name.bucketsWaiting, value: self.waiting.buckets),
             StatusReport.Counter(name: Name.wait, value: UInt64(self.wait?.rawValue ?? 0)),
             StatusReport.Counter(name: Name.sloppyByDefault, value: self.sloppyByDefault),
+            StatusReport.Counter(name: Name.weakenedByOptions, value: self.weakenedByOptions),
+            StatusReport.Counter(name: Name.weakenedByProperties, value: self.weakenedByProperties),
             StatusReport.Counter(name: Name.exceedsReplicas, value: self.exceedsReplicas ? 1 : 0),
         ]
     }

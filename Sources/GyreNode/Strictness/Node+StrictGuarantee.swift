@@ -26,8 +26,23 @@ extension Node {
             if isDatabase, state.isSloppy, self.buckets.table.properties(of: bucket.bytes)?.sloppy == nil {
                 figures.sloppyByDefault += 1
             }
+            guard isDatabase, figures.isRedisStrict else { continue }
+            if self.isWeakenedByProperties(bucket.bytes) {
+                figures.weakenedByProperties += 1
+            } else if state.guarantee == .hasSmallQuorum {
+                figures.weakenedByOptions += 1
+            }
         }
         return figures
+    }
+
+    /// Whether the properties of a Redis database rule out strict keys, regardless of this node's default R and W.
+    private mutating func isWeakenedByProperties(_ bucket: ByteBuffer) -> Bool {
+        guard var properties = self.buckets.table.properties(of: bucket) else { return false }
+        if properties.reads == .standard { properties.reads = .quorum }
+        if properties.writes == .standard { properties.writes = .quorum }
+        return !self.showsOne(in: bucket) || !self.hasMajorityQuorums(with: properties)
+            || self.allowsFallbacks(in: bucket) && !self.hasOnlyOwners
     }
 
     /// This node's part of the automatic repair; nil unless it is running.

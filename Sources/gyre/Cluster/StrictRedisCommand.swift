@@ -91,6 +91,7 @@ struct StrictRedisCommand: AsyncParsableCommand {
         }
         StandardStreams.writeLine("strict-redis is \(state)")
         if let text = summary.text { StandardStreams.writeLine(text) }
+        for problem in summary.problems { StandardStreams.writeLine(problem) }
         if let note = summary.note {
             StandardStreams.writeLine("note: \(note)")
         } else if summary.nodesOn.isEmpty, summary.text != nil {

@@ -122,3 +122,21 @@ def test_each_region_has_its_own_setting(cluster):
     eu.gyre("region", "wait")
     until(lambda: us.json("bucket", "show", "carts")["ttl_s"] == 3600, "the regions have exchanged their tables")
     assert [node.json("strict-redis")["strict_redis"] for node in (eu, us)] == [True, False]
+
+
+def test_small_quorums_are_a_problem_as_options_and_a_note_as_properties(cluster):
+    nodes = cluster(3, partitions=16, strict_redis="on")
+    first = nodes[0]
+    wait_until_in_force(nodes)
+    first.gyre("bucket", "set", "redis:1", "r=1")
+    (note,) = first.json("status", "--check")["notes"]
+    assert "bucket properties override it for 1 Redis database." in note
+
+    nodes[2].restart(r=1, w=1)
+    problem = "the default R or W of n3 is below a majority"
+    until(lambda: [problem in text for text in first.json("status")["problems"]] == [True], "the status names n3")
+    assert first.gyre("status", "--check", code=None).code != 0
+    assert problem in first.gyre("strict-redis").stdout
+
+    first.gyre("strict-redis", "off")
+    nodes.wait_until_healthy()
