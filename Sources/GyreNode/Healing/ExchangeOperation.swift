@@ -58,7 +58,7 @@ struct ExchangeOperation {
     let purpose: ExchangePurpose
     /// Whether the peer is not a current owner of the partition, so that nothing is sent to it.
     var isFetchOnly = false
-    /// Whether objects were requested. From then on, `notReady` means that the peer cannot list them.
+    /// Whether objects were requested. A peer reports damage as `overloaded` before that, and as `notReady` afterwards.
     var hasBegunListing = false
     /// Whether one side could not list its objects. A repair then fails at once, because damage does not go away.
     var wasListingRefused = false

@@ -156,6 +156,7 @@ extension Node {
         let partition = self.healing.exchanges[index].partition
         switch answer {
         case .notReady where self.healing.exchanges[index].hasBegunListing: self.failListing(index)
+        case .overloaded where !self.healing.exchanges[index].hasBegunListing: self.failListing(index)
         case .same, .inners, .notReady, .leaves:
             guard let tree = self.trees.forest.tree(of: partition) else {
                 let step = self.healing.exchanges[index].machine.onFailure(.notReady)

@@ -232,6 +232,8 @@ extension Node {
             } else if self.beginExchange(pair.partition, with: pair.peer, for: purpose) {
                 self.healing.plans[index].active += 1
                 if purpose.isRingChange { self.visit(.comparisonBegun) }
+            } else if !purpose.isVital, self.trees.damaged.contains(pair.partition) {
+                self.healing.plans[index].counts.failed += 1
             } else {
                 return self.postpone(index, pair)
             }

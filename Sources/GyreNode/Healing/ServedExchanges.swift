@@ -67,7 +67,10 @@ extension Node {
             switch forest.answer(root: root, of: partition) {
             case .same: self.answer(asker, .same)
             case .inners(let words): self.answer(asker, .inners(words))
-            case .notReady: self.answer(asker, .notReady)
+            case .notReady:
+                // A peer would keep waiting for a tree that cannot be built.
+                if case .node = asker, self.trees.damaged.contains(partition) { return self.answer(asker, .overloaded) }
+                self.answer(asker, .notReady)
             }
         case .leaves(let mask):
             guard let groups = forest.leaves(of: partition, mask: mask) else {
