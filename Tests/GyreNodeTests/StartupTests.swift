@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreMembership
 import GyreMessages
 import GyreNode
 import NIOCore

@@ -29,7 +29,8 @@ struct DamagedScanTests {
 
     /// Flushes the memtable, and flips a bit of `token` in the new table. It occurs first in a record's key, then in an index.
     private func flipBit(in store: Store, at token: Token, isFirst: Bool) throws {
-        try self.flipBit(in: store, at: Data(ByteBuffer(integer: token.rawValue).readableBytesView.suffix(5)), isFirst: isFirst)
+        try self.flipBit(
+            in: store, at: Data(ByteBuffer(integer: token.rawValue).readableBytesView.suffix(5)), isFirst: isFirst)
     }
 
     private func flipBit(in store: Store, at pattern: Data, isFirst: Bool) throws {

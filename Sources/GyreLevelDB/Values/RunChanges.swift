@@ -62,7 +62,8 @@ extension LevelDBEngine {
     /// The runs that contain only obsolete entries. The commit under way must not have changed the object's runs.
     func runs(of name: ObjectName, with entries: ObsoleteEntries) throws(StorageFailure) -> [ObsoleteRun] {
         let range = entries.range
-        var runs: [ObsoleteRun] = try self.mapRuns(of: name, from: range.lowerBound, to: range.upperBound) { end, value in
+        var runs: [ObsoleteRun] = try self.mapRuns(of: name, from: range.lowerBound, to: range.upperBound) {
+            end, value in
             guard end <= range.upperBound else { return nil }
             let place = value.count == ValuePlace.bytes ? ValuePlace(ByteBuffer(bytes: value)) : nil
             return ObsoleteRun(key: StorageKey.run(of: name, end: end), valueBytes: value.count, place: place)

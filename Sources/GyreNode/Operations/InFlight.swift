@@ -119,7 +119,8 @@ extension Node {
 
     /// Whether a client still waits for an answer. A node finishes a stop, or leaves its cluster, only when this is false.
     var hasWaitingClients: Bool {
-        !self.early.isEmpty || self.startup.count > 0 || OperationKind.allCases.contains { self.hasWaitingClients(for: $0) }
+        !self.early.isEmpty || self.startup.count > 0
+            || OperationKind.allCases.contains { self.hasWaitingClients(for: $0) }
     }
 
     private func hasWaitingClients(for kind: OperationKind) -> Bool {

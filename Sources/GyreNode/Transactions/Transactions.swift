@@ -63,13 +63,13 @@ extension Node {
             self.enableMerging()
             let hasWaited = deadline != nil
             let deadline = deadline ?? self.now.instant.advanced(by: Self.earlyMost)
-            let waited = Self.earlyMost - deadline.since(self.now.instant)
+            let mayAwaitOwners = deadline.since(self.now.instant) + Self.waitMost > Self.earlyMost
             if self.isNoMember && !self.isForming || self.now.instant >= deadline {
                 self.answer(target, .failed(.notMember))
             } else if self.inFlight >= self.options.inFlightMax {
                 self.counters.overloaded += 1
                 self.answer(target, .failed(.overloaded))
-            } else if waited < Self.waitMost, !self.isNoMember, self.needsConnections(toLock: names) {
+            } else if mayAwaitOwners, !self.isNoMember, self.needsConnections(toLock: names) {
                 self.transactions.early.append((request, target, deadline))
             } else if self.transactions.isEnabled {
                 self.beginTransaction(id, names, defersValidation: defersValidation, target)

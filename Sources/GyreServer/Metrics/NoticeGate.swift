@@ -59,6 +59,7 @@ extension NodeShell {
         guard let damage, damage != self.notices.damage else { return }
         self.notices.damage = damage
         // This runs once a second, and must not be suppressed by notices about connections.
-        self.log.warning("a file in the store is corrupt; run 'gyre status' for advice", metadata: ["reason": "\(damage)"])
+        self.log.warning(
+            "a file in the store is corrupt; run 'gyre status' for advice", metadata: ["reason": "\(damage)"])
     }
 }

@@ -19,7 +19,7 @@ def test_a_flipped_bit_is_reported_and_revives_no_deleted_keys(cluster):
     until(lambda: stored() == {(len(keys) + 1, 0)}, "all nodes have the keys")
     damaged.restart(signal.SIGKILL)
     nodes.wait_until_healthy()
-    intact.gyre("bucket", "clear", "redis", "--prefix=gone:", "--yes")
+    assert client("DEL", *keys) == len(keys)
     until(lambda: stored() == {(1, 0)}, "the tombstones are collected")
     damaged.restart(signal.SIGKILL)
     damaged.kill()
