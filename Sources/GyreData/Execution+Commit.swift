@@ -24,7 +24,10 @@ extension Execution {
     private func reserveWrites() -> Bool {
         let written = self.transaction.measureWrites()
         guard written > Reservation.freeBytes else { return true }
-        let more = self.jobs.reduce(written - self.reservation.bytes) { $0 - $1.work.requestBytes }
+        var needed = self.jobs.reduce(written) { $0 - $1.work.requestBytes }
+        // An atomic commit stores each value twice: once when it prepares, and once when it applies.
+        if case .atomic = self.way { needed *= 2 }
+        let more = needed - self.reservation.bytes
         guard more > Reservation.freeBytes else { return true }
         guard self.executor.memory.left > 0 else { return false }
         self.reservation.bytes += more

@@ -151,6 +151,7 @@ final class Batch: Work {
     // MARK: - Work
 
     var isJoined: Bool { !self.commandEnds.isEmpty }
+    var requestBytes: Int { self.calls.reduce(0) { $0 + $1.arguments.keptBytes } }
 
     /// Runs one command.
     func apply(to transaction: inout Transaction) -> Progress {

@@ -9,11 +9,15 @@ from harness import encoded, is_error, served, together, until
 
 MEMORY = 64 << 20
 VALUE = b"x" * 100_000
-TRANSPORTS = {"plain": {"io_threads": 0}, "threads": {"io_threads": 1}, "tls": {"io_threads": 0, "certificates": True}}
-TRANSPORTS["tls-threads"] = {"io_threads": 1, "certificates": True}
+TRANSPORTS = {
+    "plain": {"io_threads": 0},
+    "threads": {"io_threads": 1},
+    "tls": {"io_threads": 0, "certificates": True},
+    "tls-threads": {"io_threads": 1, "certificates": True},
+}
 
 
-@pytest.fixture(scope="module", params=TRANSPORTS)
+@pytest.fixture(scope="module", params=["plain", "tls-threads", *(pytest.param(name, marks=pytest.mark.long) for name in ("threads", "tls"))])
 def node(module_cluster, request):
     (node,) = module_cluster(1, prefix=request.param, durability="none", memory=MEMORY, **TRANSPORTS[request.param])
     assert node.client()("SET", "value", VALUE) == "OK"
@@ -89,6 +93,7 @@ def test_command_with_very_many_arguments(cluster, count):
     assert client("HMGET", "alone", *range(count)) == [None if field % 2 else str(field + 1) for field in range(count)]
     assert client("HDEL", "alone", *range(1, count)) == count // 2 - 1
     assert client("HGETALL", "alone") == ["0", "1"]
+    assert client("EVAL", "return #ARGV", 0, *["x"] * count) == count
 
 
 ROUTES = {
@@ -114,7 +119,7 @@ def test_short_commands_that_store_large_values(cluster, route):
     replies = [[client.reply() for _ in commands][-1] for client, commands in requests]
     assert_memory_is_bounded(node, idle)
     reader = node.client()
-    assert any(reply in (0, [0]) for reply in replies), replies
+    assert not all(is_error(reply, "OVERLOADED") for reply in replies)
     for number, reply in enumerate(replies):
         # A write can time out on a busy machine.
         if not is_error(reply, ("UNKNOWN", "TIMEOUT")):
