@@ -32,7 +32,7 @@ def test_a_flipped_bit_is_reported_and_revives_no_deleted_keys(cluster):
     damaged.start()
     until(lambda: "a file in the store is corrupt" in damaged.log(), "n1 logs the damage")
 
-    repair = intact.gyre("repair", code=None)
+    repair = intact.gyre("repair", "--wait", code=None)
     assert [node.client()("KEYS", "*") for node in nodes] == [["kept"]] * 3
     assert stored() == {(1, 0)}
     assert repair.code != 0
