@@ -159,8 +159,7 @@ package struct Node: ~Copyable {
         self.clears = SlotTable(kind: .clear, life: life)
         self.diskWork = SlotTable(kind: .diskWork, life: life)
         let mayHaveHeld = recovered.counterFloor > 1 && !known.isEmpty
-        self.locks = LockTable(
-            life: life, from: mayHaveHeld ? now.instant.advanced(by: options.lockFarewell) : .start)
+        self.locks = LockTable(life: life, from: mayHaveHeld ? now.instant.advanced(by: options.lockFarewell) : .start)
         self.handoff = Handoff(targets: recovered.hints.map(\.target), life: life)
         let ownLife = StableHash.xxh3(life, seed: me.node.rawValue)
         self.catchUps = CatchUps(last: RequestID(client: ownLife, sequence: 0))
