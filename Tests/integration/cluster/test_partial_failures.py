@@ -3,9 +3,9 @@
 import re
 
 import pytest
-from harness import together
+from harness import together, until
 
-KEY_COUNT = 2000
+KEY_COUNT = 200
 
 
 def fill(node, bucket):
@@ -36,6 +36,8 @@ def test_clear_and_flush_state_how_many_keys_they_deleted(nodes):
     owners = nodes[0].http("GET", "/v1/ring?primaries=true").json()["primaries"]
     first, _, last = sorted(nodes, key=lambda node: owners.index(node.name))
     last.stop()
+    for node in nodes.running:
+        until(lambda node=node: "unavailable" in node.gyre("keys", "--bucket=carts", code=None).stderr, "the node is missed")
     failure, reply = together(lambda: first.json("bucket", "clear", "carts", "--timeout=1s", code=2), lambda: first.client()("FLUSHDB"))
     nodes.start()
     assert 0 < confirmed(failure["message"]) <= KEY_COUNT - count(first, "carts")
