@@ -25,8 +25,8 @@ extension Execution {
         let written = self.transaction.measureWrites()
         guard written > Reservation.freeBytes else { return true }
         var needed = self.jobs.reduce(written) { $0 - $1.work.requestBytes }
-        // An atomic commit stores each value twice: once when it prepares, and once when it applies.
-        if case .atomic = self.way { needed *= 2 }
+        // An atomic commit copies each value when it prepares, and again when it applies.
+        if case .atomic = self.way { needed *= 3 }
         let more = needed - self.reservation.bytes
         guard more > Reservation.freeBytes else { return true }
         guard self.executor.memory.left > 0 else { return false }

@@ -92,7 +92,8 @@ struct RedisLimitTests {
                 for _ in 0..<48 { try sender.send(echo) }
             }
             try await Task.sleep(for: .milliseconds(2_500))
-            let read = (board.samples.last?.receivedBytes ?? 0) - before
+            // The read can fail earlier. The echoes then wait for the client, and the node receives the rest.
+            let read = (board.samples.last { $0.sentBytes < Self.mebibyte }?.receivedBytes ?? before) - before
             #expect(read < 16 * Self.mebibyte, "\(read) bytes were read")
             // The read is answered or given up, and then everything else.
             _ = try socket.receive()

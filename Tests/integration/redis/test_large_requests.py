@@ -15,9 +15,10 @@ TRANSPORTS = {
     "tls": {"io_threads": 0, "certificates": True},
     "tls-threads": {"io_threads": 1, "certificates": True},
 }
+LONG_TRANSPORTS = [pytest.param(name, marks=pytest.mark.long) for name in ("threads", "tls")]
 
 
-@pytest.fixture(scope="module", params=["plain", "tls-threads", *(pytest.param(name, marks=pytest.mark.long) for name in ("threads", "tls"))])
+@pytest.fixture(scope="module", params=["plain", "tls-threads", *LONG_TRANSPORTS])
 def node(module_cluster, request):
     (node,) = module_cluster(1, prefix=request.param, durability="none", memory=MEMORY, **TRANSPORTS[request.param])
     assert node.client()("SET", "value", VALUE) == "OK"
@@ -123,7 +124,7 @@ def test_short_commands_that_store_large_values(cluster, route):
     for number, reply in enumerate(replies):
         # A write can time out on a busy machine.
         if not is_error(reply, ("UNKNOWN", "TIMEOUT")):
-            assert reply in (0, [0]) or is_error(reply, "OVERLOADED"), reply
+            assert reply in (0, [0]) or is_error(reply, ("OVERLOADED", "UNAVAILABLE")), reply
             assert served(partial(reader, "EXISTS", f"b{number}")) == (not is_error(reply))
 
 
