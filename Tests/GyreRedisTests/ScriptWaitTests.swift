@@ -19,23 +19,20 @@ struct ScriptWaitTests {
         try converse("GET u -> $1 1", in: cluster)
     }
 
-    /// One of the two nodes has not granted the lock. Its `SET` waits at the other owners, and delays its reads.
-    @Test func aScriptReleasesItsProcessIfItsReadWaitsBehindASet() throws {
-        var stalledCount = 0
-        for node in [1, 2] {
-            let cluster = try RedisCluster.strict(nodes: 3)
-            try converse("SET u old\nwait 100", in: cluster, on: cluster.connect(node))
-            try cluster.send(cluster.connect(0), "EVAL 'GET u;SLEEP 1400' 1 u")
-            try cluster.send(cluster.connect(node), "SET u new")
-            let client = cluster.connect(node)
-            try cluster.send(client, "EVAL 'INCR a;STRLEN u' 2 a b")
-            stalledCount += cluster.runningScriptCount(of: node)
-            try cluster.pass(.seconds(1))
-            #expect(cluster.runningScriptCount(of: node) == 0)
-            try cluster.wait(.seconds(3)) { client.isAnswered }
-            #expect(client.take() == "*2 :1 :3")
-            try converse("GET a -> $1 1", in: cluster)
-        }
-        #expect(stalledCount == 1)
+    @Test func aScriptReleasesItsProcessIfItsReadStalls() throws {
+        let cluster = try RedisCluster.strict(nodes: 4)
+        try converse("SET u old\nwait 100", in: cluster)
+        let owners = cluster.owners(of: try name("u"))
+        let node = try #require((0..<4).first { !owners.contains($0) })
+        let client = cluster.connect(node)
+        try cluster.send(client, "MULTI", "EVAL 'INCR a;SLEEP 300' 2 a b", "EVAL 'STRLEN u' 0", "EXEC")
+        for owner in owners { cluster.holdMessages(from: owner, to: node, for: .milliseconds(1_100)) }
+        try cluster.pass(.milliseconds(400))
+        #expect(cluster.runningScriptCount(of: node) == 1)
+        try cluster.pass(.milliseconds(650))
+        #expect(cluster.runningScriptCount(of: node) == 0)
+        try cluster.wait(.seconds(3)) { client.isAnswered }
+        #expect(client.take() == "+OK +QUEUED +QUEUED *2 *1 :1 *1 :3")
+        try converse("GET a -> $1 1", in: cluster)
     }
 }

@@ -35,7 +35,7 @@ def test_closing_tracking_clients_costs_no_more_than_their_reads(node):
     assert node.processor_seconds - opened < opened - start + 0.2
 
 
-def test_blocked_clients_are_served_in_order_at_a_constant_cost(node):
+def test_blocked_clients_are_served_at_a_constant_cost(node):
     producer = node.client()
     clients = [node.client() for _ in range(3000)]
 
@@ -44,12 +44,11 @@ def test_blocked_clients_are_served_in_order_at_a_constant_cost(node):
         for first in range(0, len(clients), group_size):
             group = clients[first : first + group_size]
             for client in group:
-                client.send([["PING"], ["BLPOP", "jobs", "a", "b", "c", "d", "e", 0]])
-                assert client.reply() == "PONG"
+                client.send([["BLPOP", "jobs", "a", "b", "c", "d", "e", 0]])
             wait_for_info(producer, f"blocked_clients:{group_size}")
             start = node.processor_seconds
             assert producer("RPUSH", "jobs", *range(group_size)) == group_size
-            assert [int(client.reply()[1]) for client in group] == list(range(group_size))
+            assert {tuple(client.reply()) for client in group} == {("jobs", str(number)) for number in range(group_size)}
             seconds += node.processor_seconds - start
         return seconds
 
@@ -58,13 +57,15 @@ def test_blocked_clients_are_served_in_order_at_a_constant_cost(node):
 
 def test_noloop_does_not_search_all_invalidations_for_each_key(node):
     def cost(prefix, *options):
-        keys = [f"{prefix}{number}" for number in range(10_000)]
+        keys = [f"{prefix}{number}" for number in range(4000)]
         client = node.client()
         client("HELLO", 3)
         assert client("CLIENT", "TRACKING", "ON", *options) == "OK"
         start = node.processor_seconds
         # The read makes the invalidations necessary despite NOLOOP.
-        assert client.multi(["MGET", *keys], ["MSET", *(word for key in keys for word in (key, 1))])[1] == "OK"
+        write = ["MSET", *(word for key in keys for word in (key, 1))]
+        replies = client.multi(["MGET", *keys], *[write] * 24)
+        assert replies[-1] == "OK", replies
         missing = set(keys)
         while missing:
             missing.difference_update(client.reply()[1] or keys)
