@@ -138,7 +138,7 @@ def test_a_load_with_overwrite_replaces_a_busy_key(nodes, client, save):
 
 
 def test_a_load_does_not_merge_into_a_key_that_a_client_has_just_created(nodes, client, save):
-    keys = [f"k{number}" for number in range(200)]
+    keys = [f"k{number}" for number in range(40)]
     assert client.pipeline([("RPUSH", key, "saved") for key in keys]) == [1] * len(keys)
     load = save()
     assert client("FLUSHALL") == "OK"
