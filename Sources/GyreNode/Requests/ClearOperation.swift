@@ -49,8 +49,14 @@ struct ClearOperation {
 
     /// Whether one more delete may be begun.
     func mayDelete(at now: Instant) -> Bool {
-        self.sent < self.victims.count && self.pending < Self.deletesMax && self.failure == nil
-            && (now < self.sendUntil || self.sent == 0)
+        guard self.sent < self.victims.count, self.failure == nil else { return false }
+        var window = Self.deletesMax
+        if case .locked = self.victims[self.sent].way {
+            // On busy owners, a full burst of locks can time out together, and every retry of the page would do the same.
+            let completed = self.sent - self.pending
+            window = min(window, Self.deletesMax / 8 + completed / 2)
+        }
+        return self.pending < window && (now < self.sendUntil || self.sent == 0)
     }
 }
 
