@@ -28,30 +28,33 @@ enum ServePaths {
         guard self.fileType(existing) == S_IFDIR else {
             throw CommandFailure(.inputOutput, "\(existing) is not a directory; choose another path with --data")
         }
-        guard let reason = self.obstacle(existing, W_OK | X_OK) else { return }
-        guard existing != path else {
-            throw CommandFailure(
-                .inputOutput, "cannot use \(path): \(reason); make the data directory writable for this user")
-        }
-        // A service manager may create the directory just before it starts the node.
-        StandardStreams.writeError(
-            "gyre: warning: this user cannot create \(path): \(reason); create it before you start the node")
+        guard let code = self.obstacle(existing, W_OK | X_OK) else { return }
+        try self.report(code, path: path, setting: "data")
     }
 
     /// Fails if a node could not append to the file at `path`. `created` is a directory that the node creates first.
     static func check(file path: String?, for setting: String, after created: String? = nil) throws(CommandFailure) {
         guard let path else { return }
         let parent = Directories.parent(of: path)
-        let reason: String?
+        let code: Int32?
         if let type = self.fileType(path) {
-            reason = type == S_IFDIR ? "it is a directory" : self.obstacle(path, W_OK)
+            code = type == S_IFDIR ? EISDIR : self.obstacle(path, W_OK)
         } else if self.fileType(parent) == nil, created == parent || created == parent + "/" {
-            reason = self.obstacle(Directories.parent(of: parent), F_OK)
+            code = self.obstacle(Directories.parent(of: parent), F_OK)
         } else {
-            reason = self.obstacle(parent + "/.", W_OK | X_OK)
+            code = self.obstacle(parent + "/.", W_OK | X_OK)
         }
-        guard let reason else { return }
-        throw CommandFailure(.inputOutput, "cannot write \(path): \(reason); choose another path with --\(setting)")
+        guard let code else { return }
+        try self.report(code, path: path, setting: setting)
+    }
+
+    /// A missing permission is only a warning, because the node often runs as another user than the check.
+    private static func report(_ code: Int32, path: String, setting: String) throws(CommandFailure) {
+        guard code == EACCES else {
+            let reason = String(cString: strerror(code))
+            throw CommandFailure(.inputOutput, "cannot write \(path): \(reason); choose another path with --\(setting)")
+        }
+        StandardStreams.writeError("gyre: warning: this user cannot write \(path); make sure that the node's user can")
     }
 
     private static func fileType(_ path: String) -> mode_t? {
@@ -59,7 +62,7 @@ enum ServePaths {
         return stat(path, &status) == 0 ? status.st_mode & S_IFMT : nil
     }
 
-    private static func obstacle(_ path: String, _ mode: Int32) -> String? {
-        access(path, mode) == 0 ? nil : String(cString: strerror(errno))
+    private static func obstacle(_ path: String, _ mode: Int32) -> Int32? {
+        access(path, mode) == 0 ? nil : errno
     }
 }

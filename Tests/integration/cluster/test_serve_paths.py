@@ -1,5 +1,6 @@
 """The paths in the settings of gyre serve, and the examples in the help."""
 
+import os
 import re
 
 import pytest
@@ -47,3 +48,11 @@ def test_check_refuses_paths_that_a_start_would_refuse(tmp_path):
             assert flag in gyre(*check, "--data=data", f"{flag}={path}", cwd=tmp_path, code=74).stderr
     assert gyre(*check, "--data=new", "--audit=new/audit.log", "--trace-file=file", cwd=tmp_path).output == "ok\n"
     assert {path.name for path in tmp_path.iterdir()} == {"file", "link"}
+
+
+def test_check_by_a_user_without_write_permission_only_warns(tmp_path):
+    (tmp_path / "data").mkdir(mode=0o500)
+    wrapper = ["setpriv", "--bounding-set=-dac_override", "--inh-caps=-dac_override"] if os.geteuid() == 0 else []
+    result = gyre("serve", "--check", "--name=n1", "--data=data", "--audit=data/log", cwd=tmp_path, wrapper=wrapper)
+    assert result.stdout == "ok\n"
+    assert result.stderr.count("warning: this user cannot write") == 2
