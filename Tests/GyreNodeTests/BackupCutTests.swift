@@ -181,7 +181,7 @@ struct BackupCutTests {
     }
 
     @Test(arguments: [1, 3])
-    func aViewWithAnUnreadableBlockIsNeverUsed(count: Int) throws {
+    func aViewWithAnUnreadableBlockIsUsedOnlyIfNoBackupIsPossibleWithoutIt(count: Int) throws {
         let cluster = try TestCluster(count: count, replicas: count, reads: 1, writes: 1)
         let view = try #require(cluster.takeCut()?.views.first)
         cluster.nodes[0].diskStuck = true
@@ -190,7 +190,7 @@ struct BackupCutTests {
         page.hasLostBlocks = true
         let request = cluster.nodes[0].pending.removeLast()
         cluster.deliver(0, .storage(StorageReply(tag: request.tag, outcome: .viewed(.page(page)))))
-        #expect(cluster.latestAnswer(0) == .cut(.closed))
+        #expect(cluster.latestAnswer(0) == .cut(count == 3 ? .closed : .compared(.records([]), isDamaged: true)))
     }
 
     @Test func holdsDoNotOverlapAndViewsAreLimited() throws {

@@ -91,9 +91,10 @@ extension Node {
         _ question: ViewQuestion, view number: UInt64, _ target: ReplyTarget, _ outcome: ViewOutcome
     ) {
         self.cuts.readsInFlight -= 1
-        // LevelDB may return a deleted value in place of an unreadable block, so such a view is not used.
-        let isUsable = !outcome.hasLostBlocks
-        if isUsable, case .page(let page) = outcome, case .compare = question {
+        // LevelDB may return a deleted value in place of an unreadable block, so such a view is not used. With fewer than
+        // three owners, no backup would be possible without it, and the backup warns instead.
+        let isUsable = !outcome.hasLostBlocks || self.ring.ownersPerPartition < 3
+        if case .page(let page) = outcome, case .compare = question {
             for name in page.corruptNames { self.beginHeal(name) }
         }
         let response: CutResponse
@@ -103,7 +104,7 @@ extension Node {
             response = .closed
         case .page(let page): response = .compared(Self.exchangeAnswer(to: question, page), isDamaged: page.isDamaged)
         case .partitions(let found):
-            response = .partitions(found.indexes, target: found.target, isDamaged: false)
+            response = .partitions(found.indexes, target: found.target, isDamaged: found.hasLostBlocks)
         case .transactions(let records, let isComplete):
             let stored = records.map { StoredTransaction(key: $0.key, value: $0.value) }
             response = .transactions(stored, isComplete: isComplete)
