@@ -20,7 +20,7 @@ extension KeyState {
     var changedMembers: Collection? { self.hasOtherMembers ? self.members : nil }
     var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
     /// Whether even a journal entry with only its changes takes too long to encode on the node's thread.
-    var hasManyChanges: Bool { self.members?.changeCount ?? 0 > 65_536 }
+    var hasManyChanges: Bool { self.members?.changeCount ?? 0 > 16_384 }
     /// How much of a full disk's reserve its write may use. Removing members is allowed over every protocol.
     private var diskNeed: DiskNeed {
         let hasShrunk = self.hasOtherMembers && !self.hasGrown
