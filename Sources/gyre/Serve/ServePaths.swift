@@ -1,4 +1,5 @@
 import ArgumentParser
+import CoreFoundation
 import Glibc
 import GyreSystem
 
