@@ -16,9 +16,10 @@ extension Membership {
             } else if let index = self.index(of: valid.node) {
                 let known = self.peers[index].record
                 var merged = known.merged(with: valid)
-                // A starting node withholds its lease number, and its new description must not erase the remembered one.
-                if merged.labels != known.labels, merged.leased == nil, merged.address == known.address {
-                    merged.note(leased: known.leased)
+                // A new description must not lower the remembered lease number, which is the evidence of a rollback.
+                if valid.labels != known.labels, valid.address == known.address {
+                    let highest = max(known.leased ?? 0, valid.leased ?? 0)
+                    if highest > merged.leased ?? 0 { merged.note(leased: highest) }
                 }
                 if merged.liveness == .dead, valid.node != teller, self.isHeard(index, at: now) {
                     merged.liveness = .suspect

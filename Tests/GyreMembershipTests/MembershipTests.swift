@@ -160,12 +160,13 @@ import Testing
         #expect(!self.feed(&membership, .state([twin])).contains(.diskIsBehind))
     }
 
-    @Test mutating func aNewDescriptionWithoutALeaseNumberKeepsTheRememberedOne() {
+    @Test(arguments: [nil, 30] as [UInt64?])
+    mutating func aNewDescriptionDoesNotLowerTheRememberedLeaseNumber(number: UInt64?) {
         var membership = self.make(state: .normal)
         var record = makeRecord(9)
         record.note(leased: 40)
         _ = self.feed(&membership, .state([record]))
-        record.note(leased: nil)
+        record.note(leased: number)
         record.recordVersion += 1
         _ = self.feed(&membership, .state([record]))
         #expect(membership.record(of: self.other)?.leased == 40)
