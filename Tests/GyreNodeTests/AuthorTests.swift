@@ -181,6 +181,18 @@ struct AuthorTests {
         #expect(key.record(at: 0)?.context.entries.count == 65)
     }
 
+    @Test(arguments: [false, true])
+    func aRepeatedWriteIsNotDelegatedAgain(losesAnswer: Bool) throws {
+        let key = try self.makeKey(in: "default", entries: 64)
+        let put = PutRequest(id: key.nextID(), name: key.name, seen: .blind, value: ByteBuffer(string: "c"))
+        key.cluster.loses = { if case .forwarded = $0 { losesAnswer } else { false } }
+        let first = key.cluster.ask(0, .put(put))
+        #expect(first.isStored == !losesAnswer)
+        key.cluster.sent = []
+        #expect(key.cluster.ask(0, .put(put)) == (losesAnswer ? .failed(.unknown(needed: 2, got: 0)) : first))
+        #expect(key.cluster.sent.isEmpty)
+    }
+
     @Test(arguments: [511, 512])
     func statusReportsAContextOf512Entries(entries: Int) throws {
         let key = try self.makeKey(in: "default", entries: entries)

@@ -55,6 +55,10 @@ extension Node {
                 resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), hedgeAt: hedgeAt,
                 position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation,
                 isDelegated: delegate != nil))
+        // Locks and the queues of `SET`s recognize their repeated requests themselves.
+        if delegate != nil, case .client = target, case .write(let write) = request {
+            self.requestLog.delegate(write.id)
+        }
         self.traces.keep(tag)
         self.counters.forwards += 1
         if !isWrite { self.forwarding.noteRead() }
@@ -96,7 +100,14 @@ extension Node {
     private mutating func endForward(_ index: Int, refusal: Failure? = nil) -> ForwardOperation {
         let operation = self.forwards.remove(index)
         self.forwarding.end(operation, refusal: refusal)
+        if operation.isDelegated { self.endDelegation(operation, .failed(operation.unanswered)) }
         return operation
+    }
+
+    /// Remembers the first outcome of a delegated write, so that a client's retry does not apply it again.
+    private mutating func endDelegation(_ operation: ForwardOperation, _ response: ClientResponse) {
+        guard case .write(let write) = operation.request else { return }
+        self.requestLog.endDelegation(of: write.id, response, at: self.now.instant)
     }
 
     /// Forwards the writes that have waited for other writes of their key.
@@ -239,6 +250,7 @@ extension Node {
             // What it does not know, or refuses, may be what it did when it was asked first.
             if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
         }
+        if operation.isDelegated { self.endDelegation(operation, response) }
         if operation.isDelegated, case .failed(let failure) = response, !failure.mayHaveEffect {
             self.endForward(index)
             return self.takeBack(operation.request, operation.target, deadline: operation.deadline)

@@ -65,6 +65,8 @@ extension Node {
         switch entry {
         case .finished(let response):
             self.answer(target, response)
+        case .delegated:
+            self.answer(target, .failed(.unknown(needed: UInt8(self.quorum.writes), got: 0)))
         case .running(let tag):
             guard let index = self.puts.index(of: tag), self.puts[index].followers.count < 16 else {
                 self.answer(target, .failed(.overloaded))

@@ -10,6 +10,8 @@ struct RequestLog {
     enum Entry {
         /// Still under way, under this tag.
         case running(tag: UInt64)
+        /// Another owner is coordinating it for this node.
+        case delegated
         /// Over, with this answer.
         case finished(ClientResponse)
     }
@@ -36,6 +38,18 @@ struct RequestLog {
     /// `id` has begun under `tag`.
     mutating func begin(_ id: RequestID, tag: UInt64) {
         if id.client != self.exempt { self.entries[id] = .running(tag: tag) }
+    }
+
+    /// `id` was sent to another owner.
+    mutating func delegate(_ id: RequestID) {
+        if id.client != self.exempt { self.entries[id] = .delegated }
+    }
+
+    /// Records the outcome of a delegated write. A write that had no effect may be tried again.
+    mutating func endDelegation(of id: RequestID, _ response: ClientResponse, at now: Instant) {
+        guard case .delegated? = self.entries[id] else { return }
+        if case .failed(let failure) = response, !failure.mayHaveEffect { return self.forget(id) }
+        self.finish(id, response, at: now)
     }
 
     /// `id` had no effect; a retry may try again.
