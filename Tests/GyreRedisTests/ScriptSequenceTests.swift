@@ -47,6 +47,13 @@ struct ScriptSequenceTests {
         #expect(self.cluster.scriptSequenceCount(of: 0) == 2)
     }
 
+    @Test func returnToTheEventLoopAfterReservingMuchMemory() throws {
+        // The reply alone is below the limit of a sequence.
+        try converse("SETRANGE s 200000 x -> :200001", in: self.cluster)
+        #expect(try self.exec(Array(repeating: "EVAL 'GET s' 1 s", count: 4)).hasPrefix("*4 *1 $200001"))
+        #expect(self.cluster.scriptSequenceCount(of: 0) == 4)
+    }
+
     @Test func reserveMemoryForWhatEarlierScriptsHaveWritten() throws {
         let client = self.cluster.connect()
         let scripts = (0..<3).map { "EVAL 'SETRANGE s\($0) 500000 x' 1 s\($0)" }

@@ -129,6 +129,8 @@ package final class ScriptSequence: @unchecked Sendable {
         self.ended.append((session, outcome))
         self.bytes += outcome.bytes + session.monitoredBytes
         self.bytes += max(0, self.transaction.growth.footprint - self.earlierFootprint)
+        // The host releases the memory that a script has reserved only when the sequence ends.
+        self.bytes += session.reservedBytes - Reservation.freeBytes
         self.mayContinue = session.isFinal(result) && elapsed < Self.timeMax && self.bytes < Self.bytesMax
     }
 

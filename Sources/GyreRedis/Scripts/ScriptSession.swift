@@ -48,7 +48,7 @@ package final class ScriptSession: @unchecked Sendable {
     private var hasRunWrite = false
     /// What the transaction had grown by in memory before the script.
     private let grownBefore: Int
-    private var reservedBytes = Reservation.freeBytes
+    private(set) var reservedBytes = Reservation.freeBytes
     /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
     private var stop: String?
     /// The calls that the logs have not seen with `EVAL`: one that was refused, and the first of each command in another database.
