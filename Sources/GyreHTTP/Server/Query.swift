@@ -47,7 +47,7 @@ struct Query {
     func size(_ name: String) throws(Refusal) -> QuorumSize {
         guard let text = try self.text(name) else { return .standard }
         // For these, zero is what Riak says for none.
-        if text == "0", ["pr", "pw", "dw", "node_confirms"].contains(name) { return .standard }
+        if text == "0", ["pr", "pw", "dw", "rw", "node_confirms"].contains(name) { return .standard }
         guard let size = QuorumSize(parsing: text) else {
             throw .badRequest("invalid \(name)=\(text.prefix(40)): expected \(QuorumSize.parsedForms)")
         }

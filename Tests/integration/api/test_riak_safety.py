@@ -62,5 +62,6 @@ def test_parameters_raise_the_quorums(cluster):
     fallback.stop()
     assert [status("PUT", query) for query in ("w=1&dw=all", "node_confirms=3", "w=3&node_confirms=1")] == [503] * 3
     assert status("GET", "node_confirms=3") == 503
+    assert status("PUT", "rw=0&node_confirms=0") == 204
     assert status("PUT", "w=1&dw=2&node_confirms=2") == 204
     assert together(partial(status, "DELETE", "rw=all"), partial(status, "PUT", "pr=3", {"If-None-Match": "*"})) == [503, 503]
