@@ -55,7 +55,8 @@ def test_large_collection_stays_writable_after_a_join_and_every_protocol_refuses
     assert REFUSAL in nodes[0].gyre("bucket", "set", "redis", "w=1", code=64).stderr
     nodes[0].gyre("bucket", "set", "redis:1", "w=1")
     until(lambda: not is_error(nodes[0].client()("DEL", "big")), "the key is deleted")
-    until(lambda: not nodes[0].json("status", code=None)["notes"], "no owner has the collection")
+    remaining = ["strict-redis is on, but bucket properties override it for 1 Redis database. To see them, run 'gyre bucket list'."]
+    until(lambda: nodes[0].json("status", code=None)["notes"] == remaining, "no owner has the collection")
     nodes[0].gyre("strict-redis", "off")
 
 
