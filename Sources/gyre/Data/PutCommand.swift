@@ -97,8 +97,8 @@ struct DeleteCommand: AsyncParsableCommand {
         abstract: "Delete a key, or all keys with a given prefix.",
         discussion: """
             By default, the command first reads the key from a quorum and deletes the versions that it saw. A \
-            concurrent put is not deleted. In a strict bucket, the command deletes the whole key atomically, as the \
-            Redis command DEL does.
+            concurrent put is not deleted. In a strict bucket, unless --w is below a majority, the command deletes \
+            the whole key atomically, as the Redis command DEL does.
 
             With --prefix, it deletes every matching key that exists when the command starts. Keys written after that \
             are kept. If the command fails, run it again. To delete all keys in a bucket, use 'gyre bucket clear'.
