@@ -56,18 +56,20 @@ def test_blocked_clients_are_served_at_a_constant_cost(node):
 
 
 def test_noloop_does_not_search_all_invalidations_for_each_key(node):
+    # Every read evicts the previous key, whose invalidation waits for the reply to EXEC.
+    assert node.client()("CONFIG", "SET", "tracking-table-max-keys", 1) == "OK"
+
     def cost(prefix, *options):
         keys = [f"{prefix}{number}" for number in range(4000)]
         client = node.client()
         client("HELLO", 3)
         assert client("CLIENT", "TRACKING", "ON", *options) == "OK"
         start = node.processor_seconds
-        # The read makes the invalidations necessary despite NOLOOP.
-        write = ["MSET", *(word for key in keys for word in (key, 1))]
-        replies = client.multi(["MGET", *keys], *[write] * 24)
+        write = ["MSET", *(word for key in range(100) for word in (key, 1))]
+        replies = client.multi(["MGET", *keys], *[write] * 500)
         assert replies[-1] == "OK", replies
         missing = set(keys)
-        while missing:
+        while len(missing) > 1:
             missing.difference_update(client.reply()[1] or keys)
         return node.processor_seconds - start
 
