@@ -67,7 +67,8 @@ enum Arrows {
     ]
 
     /// What the operating system brings; for the modules that touch the world.
-    static let platform = words("Foundation FoundationEssentials Glibc Musl Darwin Dispatch Synchronization")
+    static let platform = words(
+        "CoreFoundation Foundation FoundationEssentials Glibc Musl Darwin Dispatch Synchronization")
 
     /// `GyreClient` and every module that it may import, directly or not. Applications compile them on their own platforms.
     static var client: Set<String> {
