@@ -84,8 +84,10 @@ extension FormatVersion {
     package static let backupCuts = Self(rawValue: 24)
     /// Nodes report changed keys to the nodes whose clients cache values. An older program would report none.
     package static let tracking = Self(rawValue: 25)
+    /// Owners report open promises, nodes probe each other's clocks, and puts carry more conditions.
+    package static let openPromises = Self(rawValue: 26)
     /// The format that this program reads, and writes once all members read it.
-    package static let newest = Self.tracking
+    package static let newest = Self.openPromises
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -114,6 +116,7 @@ extension FormatVersion {
         Row(.regionReplay, firstRelease: "0.20.0", diskUpgrade: .automatic),
         Row(.backupCuts, firstRelease: "0.21.0", diskUpgrade: .never),
         Row(.tracking, firstRelease: "0.22.0", diskUpgrade: .never),
+        Row(.openPromises, firstRelease: "0.23.0", diskUpgrade: .never),
     ]
 }
 
