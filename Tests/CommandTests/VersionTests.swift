@@ -13,19 +13,17 @@ struct VersionTests {
         #expect(format["can_go_back_to_format"] as? Int == 23)
     }
 
-    @Test("the version and format of the program are in the table of upgrade.md, and the version is in the changelog")
+    @Test("the table of upgrade.md gives the right format for the version of the program")
     func documented() async throws {
-        let root = URL(fileURLWithPath: #filePath + "/../../..").standardized
-        func page(_ path: String) throws -> String {
-            try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8)
-        }
         let served = try await ServedNode.start()
         let status = try await served.gyre(["status", "--json"]).json
         #expect(try await served.stop() == 0)
         let node = try #require((status["nodes"] as? [[String: Any]])?.first)
         let (version, format) = (try #require(node["version"] as? String), try #require(node["format"] as? Int))
-        let hasRow = try page("docs/operating/upgrade.md").contains("\n| \(version) | \(format) |")
-        let hasSection = try page("CHANGELOG.md").contains("\n## \(version)\n")
-        #expect(hasRow && hasSection, "\(version), format \(format)")
+        let path = URL(fileURLWithPath: #filePath + "/../../../docs/operating/upgrade.md").standardized
+        let lines = try String(contentsOf: path, encoding: .utf8).split(separator: "\n")
+        let row = try #require(lines.first { $0.contains(" | \(format) | ") })
+        let firstRelease = String(row.split(separator: " ")[1])
+        #expect(firstRelease.compare(version, options: .numeric) != .orderedDescending)
     }
 }

@@ -12,20 +12,20 @@ struct FormatTableTests {
     @Test("agrees with the table of versions in upgrade.md")
     func matchesManual() throws {
         let path = URL(fileURLWithPath: #filePath + "/../../../docs/operating/upgrade.md").standardized
-        let rows = try String(contentsOf: path, encoding: .utf8).split(separator: "\n").filter { $0.hasPrefix("| 0.") }
-        let documented = rows.filter { !$0.contains("| no new format |") }.map { row in
-            row.split(separator: "|").prefix(3).map { $0.prefix { $0 != ":" }.trimmingCharacters(in: .whitespaces) }
-        }
-        let expected = FormatVersion.table.reversed().map { row in
+        let page = try String(contentsOf: path, encoding: .utf8)
+        let rows = FormatVersion.table.reversed().map { row in
             let diskUpgrade =
                 switch row.diskUpgrade {
                 case .never: "never"
                 case .onFirstUse: "on first use"
                 case .automatic: "automatically"
                 }
-            return [row.firstRelease, row.format.description, diskUpgrade]
+            return "| \(row.firstRelease) | \(row.format) | \(diskUpgrade) |"
         }
-        #expect(documented == expected)
+        let expected = (["| First version | Format | Rollback ends |", "|---|---|---|"] + rows).joined(separator: "\n")
+        let section = page.split(separator: "\n").drop { $0 != "## Versions" }
+        let documented = section.filter { $0.hasPrefix("|") }.joined(separator: "\n")
+        #expect(documented == expected, "Replace the table in upgrade.md with:\n\(expected)")
     }
 
     @Test("treats an unknown format as one that stays on disks", arguments: [0, 900, UInt16.max])
