@@ -41,7 +41,7 @@ package struct Moment: Hashable, Sendable {
     }
 }
 
-// MARK: - Bytes (docs/internals/wire.md)
+// MARK: - Bytes
 
 extension Moment {
     /// Appends the dots, then the date.

@@ -3,7 +3,7 @@ import GyreCausality
 package import NIOCore
 
 /// The keys of the members of a stream that are no entries. They sort behind all entries. Frozen bytes, like the values below;
-/// docs/internals/streams.md has them.
+/// docs/internals/storage-format.md has them.
 enum StreamKey {
     /// What a group has several of.
     enum Part: UInt8, CaseIterable { case consumer, pending, late }

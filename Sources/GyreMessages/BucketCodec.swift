@@ -1,7 +1,7 @@
 package import GyreBase
 import NIOCore
 
-/// The one form of bucket properties, on the wire and on disk; docs/internals/buckets.md shows the bytes.
+/// The one form of bucket properties, on the wire and on disk; docs/internals/storage-format.md shows the bytes.
 extension BucketProperties {
     private enum Flag {
         // On the wire and on disk; never renumber.

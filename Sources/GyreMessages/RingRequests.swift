@@ -80,6 +80,14 @@ extension StatusReport {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 report
+/// - 2 join: node
+/// - 3 leave: node, flag forced
+/// - 4 remove: node, flag forced
+/// - 5 replace (`takePlace`): node, old node
+/// - 6 replicas (from version 13 on): u8 N
 extension RingRequest {
     private enum Kind {
         // On the wire; never renumber.
@@ -140,6 +148,9 @@ extension RingRequest {
     }
 }
 
+/// A ring response consists of the ring state, a list of the nodes that the change is waiting for, and six u64 values:
+/// the partitions that the node gains, those of them that are still incomplete, the partitions that it still stores but
+/// no longer owns, bytes fetched, keys fetched, and elapsed time in ms.
 extension RingReport {
     /// Appends the state, whom it waits for, then the figures.
     package func encode(into buffer: inout ByteWriter) {

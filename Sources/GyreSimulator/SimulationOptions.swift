@@ -2,6 +2,9 @@ package import GyreBase
 package import GyreNode
 
 /// A family of faults that a run may draw from; the names are those of `gyre simulate --faults`.
+///
+/// To add a fault, add a case to `FaultClass`, inject it in `SimWorld.strike` (which `SimWorld.onFault` calls), and end
+/// it in `heal`. If it lasts on one machine, make it a case of `Sickness`.
 package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     /// Loss, duplication, reordering, delay, resets and partitions of every shape.
     case network

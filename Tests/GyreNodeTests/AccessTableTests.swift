@@ -109,7 +109,7 @@ private func merged(_ a: AccessTable, _ b: AccessTable) -> AccessTable {
         #expect(try AccessTable(document: table.document).rights(of: UserName("ada")) == rights)
     }
 
-    /// The example in docs/internals/access.md.
+    /// The example in docs/internals/storage-format.md.
     @Test func haveTheBytesThatAreDocumented() throws {
         let node = NodeID(rawValue: 0xA1)
         var rights = UserRights(isEnabled: true)

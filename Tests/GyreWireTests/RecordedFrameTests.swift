@@ -17,7 +17,7 @@ import Testing
 
     /// The kind of a frame, and the number in its payload that says what kind of message it is.
     private struct Shape: Hashable {
-        /// Where that number stands (docs/internals/wire.md).
+        /// Where that number stands (see `Frame.swift` and `PeerCodec.swift`).
         private static let places: [FrameKind: Int] = [
             .clientRequest: 12, .clientResponse: 8, .replicated: 8, .fetched: 8, .forward: 12, .forwarded: 8,
             .membership: 0,

@@ -27,7 +27,7 @@ VERSIONS = {OLD: 2, NEW: 3} if NEW else {OLD: REGIONS_VERSION}
 HEADER_BYTES = 16
 FRAME_BYTES_MAX = 1_500
 FRAMES_MAX = 3
-# Where in a payload the number stands that says what kind of message it is; docs/internals/wire.md.
+# Where in a payload the number stands that says what kind of message it is; see Frame.swift and PeerCodec.swift.
 NUMBER_AT = {
     0x10: 12,
     0x11: 8,

@@ -2,7 +2,7 @@ package import GyreBase
 import GyreCausality
 import NIOCore
 
-// The one form of users and permissions, on the wire and on disk; docs/internals/access.md shows the bytes.
+// The one form of users and permissions, on the wire and on disk; docs/internals/storage-format.md shows the bytes.
 
 extension StoredSecret {
     private enum Kind {

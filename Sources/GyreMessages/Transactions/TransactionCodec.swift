@@ -34,6 +34,34 @@ extension DiskNeed {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 lock: u32 round, u32 number of locks to keep, list of names, flag waits
+/// - 2 locked: u32 round, u32 count, u64 grant, u64 counter of the dot (0 for none), its node unless the counter is 0
+/// - 3 refused
+/// - 4 renew
+/// - 5 release
+/// - 6 check: u64 grant
+/// - 7 prepare: u64 grant, parties, records, need
+/// - 8 yes
+/// - 9 recover: parties, ballot
+/// - 10 promised: ballot, proposal
+/// - 11 accept: parties, proposal
+/// - 12 accepted: ballot
+/// - 13 outcome: outcome
+/// - 14 done
+/// - 15 forget
+/// - 16 probe: list of u16
+/// - 17 probed: u64 microseconds
+/// - 18 vote: u64 grant, list of (u32 position among the receiver's locks, u64 digest, u64 ballot number, u64
+///   proposer), flag: a preparation follows. A preparation is parties, records, u8 need, flag: the vote completes the
+///   quorum
+/// - 19 validated
+/// - 20 declined: flag: the sender has other records, or has promised a higher ballot
+///
+/// A node whose disk is full appends two fields to `locked`: u64 free bytes and u64 disk size.
+///
+/// Parties, records, ballots, proposals and outcomes are encoded as on disk (docs/internals/storage-format.md).
 extension TransactionMessage {
     private enum Kind: UInt8 {
         // On the wire; never renumber.

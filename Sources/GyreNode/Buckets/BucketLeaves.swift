@@ -20,7 +20,8 @@ struct LeafCount: Hashable, Sendable {
     var place: UInt32 { self.rawValue >> 10 }
 }
 
-/// In which leaves of the hash trees each bucket has living keys, so that a listing looks at those alone (docs/internals/buckets.md).
+/// In which leaves of the hash trees each bucket has living keys, so that a listing looks at those alone
+/// (docs/ARCHITECTURE.md).
 ///
 /// It may name a leaf where the bucket has no key any more, but never misses one where it has. It follows changes and scans in the
 /// same order as the trees. What has expired lives until it is collected. Pure value with one owner.

@@ -3,7 +3,7 @@ import GyreMerkle
 import GyreMessages
 package import NIOCore
 
-/// The document that keeps `BucketLeaves` over a clean stop, frozen (docs/internals/buckets.md).
+/// The document that keeps `BucketLeaves` over a clean stop, frozen (docs/internals/storage-format.md).
 ///
 /// It names the root of each partition's hash tree, and is true of those partitions alone whose root is still the same at the next start.
 /// So nobody has to take it away, and it does not matter which program changed the store in between.

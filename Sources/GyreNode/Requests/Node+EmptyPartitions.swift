@@ -5,7 +5,7 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Finding the partitions that a listing or a clear can skip (docs/internals/buckets.md).
+/// Finding the partitions that a listing or a clear can skip (docs/ARCHITECTURE.md).
 extension Node {
     /// Prepares to collect the key counts of `bucket` for `tokens`. Returns nil if listing them is likely to be cheaper.
     ///

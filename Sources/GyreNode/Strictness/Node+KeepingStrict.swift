@@ -6,6 +6,10 @@ package import NIOCore
 
 /// Keeps the buckets of large collections strict, because these collections are read-only elsewhere
 /// (docs/internals/large-collections.md).
+///
+/// The setting `strict-redis` is used instead of `sloppy=off` for three reasons. A joining node receives it before the
+/// ring, it cannot overwrite a concurrent change of the bucket's properties, and it also covers the segments of long
+/// lists.
 extension Node {
     /// The buckets that would be less strict after `request`. It must be refused if one of them has a large collection.
     package mutating func bucketsWeakened(by request: AdminRequest) -> [ByteBuffer] {

@@ -10,7 +10,7 @@ package struct RedisAddress: Equatable, Sendable {
     package init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
 }
 
-/// What a node tells the others about its service to Redis clients (docs/internals/wire.md). Pure value.
+/// What a node tells the others about its service to Redis clients. Pure value.
 struct Offer: Equatable {
     // On the wire; never renumber.
     enum Standing: UInt8 {
@@ -93,6 +93,21 @@ struct Offer: Equatable {
     }
 }
 
+/// An offer on the channel `\0offers` has a u8 standing, u8 flags and the address for Redis clients.
+///
+/// - standing 0: The node accepts no clients.
+/// - standing 1: The node accepts clients only if no node has standing 2.
+/// - standing 2: The node accepts clients.
+/// - flag 1: The node syncs a write before it acknowledges it.
+/// - flag 2: A client has sent `SENTINEL`.
+/// - flag 4: The node does not repeat its offer every 500 ms, so its silence means nothing.
+/// - flag 8: The receiver answers with its own offer.
+/// - flag 16: The node runs in cluster mode. Sent only to peers of version 25 or later.
+/// - flag 32: The node is running a flush. Sent only with flag 16.
+///
+/// With flag 16, two u64 follow the address: the cluster time in ms since which the node has held hash slots, and the
+/// ID of the listing node that it sees. Each is 0 if there is none. An older peer receives neither, and receives
+/// standing 0 unless the sender is the listing node.
 extension Offer {
     static func decode(_ message: ByteBuffer, from node: NodeID) -> (offer: Offer, wantsReply: Bool)? {
         var reader = ByteReader(message)

@@ -3,10 +3,32 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// Exchanges subscriber counts with the other nodes, and decides which of them get a message (docs/internals/wire.md).
+/// Exchanges subscriber counts with the other nodes, and decides which of them get a message.
 ///
 /// A peer is left out of a `PUBLISH` only while its digest has proved that all its subscriptions are known here. Any
 /// doubt, such as a lost update or a lack of memory, makes it get every message until it has sent all counts again.
+///
+/// A message on the channel `\0subscribers` has a u8 type, the sending node and these fields:
+///
+/// - 0 counts: (varint value, counted name), repeated until the end
+/// - 1 counts that replace all earlier ones: as 0
+/// - 2 digest: u64 digest, varint time, counted letters of `notify-keyspace-events`
+/// - 3 request for all counts
+/// - 4 update: u64 process, varint serial number, u64 digest, u8 flags, then counts as in 0
+/// - 5 acknowledgement: u64 process, varint serial number
+///
+/// The value is the number of subscribers times 2, plus 1 if the name is a pattern. The digest is the sum modulo 2⁶⁴ of
+/// the XXH3 hashes of all names, each seeded with its value. The time is when `notify-keyspace-events` was set, in ms,
+/// or 0 if it has never been set. If two settings differ, the later one wins.
+///
+/// A node sends each count in an update when it changes, and all counts on each new connection. The *process*
+/// identifies one run of the sender. The receiver ignores the counts of an update whose serial number is lower than the
+/// last one from that process. The digest covers all counts of the sender after the update. Flag 1 means that the
+/// counts replace all earlier ones, and flag 2 requests an acknowledgement, which repeats the process and the highest
+/// serial number received.
+///
+/// Counts that exceed 32 KiB are split into messages of types 0 and 1, followed by one update. An older peer receives
+/// only types 0 to 3.
 final class SubscriptionExchange {
     /// What another node has reported.
     private final class Peer {

@@ -90,7 +90,7 @@ struct FunctionLibrary: Sendable {
         return true
     }
 
-    /// As it is stored (docs/internals/scripts.md).
+    /// As it is stored (docs/internals/storage-format.md).
     var encoded: ByteBuffer {
         var bytes = ByteBuffer(integer: Self.format)
         for part in [ByteBuffer(string: self.hash), self.entries] {

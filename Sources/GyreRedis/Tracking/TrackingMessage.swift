@@ -19,7 +19,19 @@ enum TrackingEvent: Equatable {
     }
 }
 
-/// What nodes tell each other for client-side caching (docs/internals/wire.md).
+/// What nodes tell each other for client-side caching.
+///
+/// On the channel `\0tracking`, by type:
+///
+/// - 1 subscribe, every second
+/// - 2 unsubscribe
+/// - 3 report: u64 stream ID, varint sequence number from 1, events up to the end of the payload
+///
+/// Each event begins with its own type:
+///
+/// - 1 changed: name, u64 digest of the record
+/// - 2 expired: name
+/// - 3 flush
 enum TrackingMessage: Equatable {
     /// The sender has tracking clients. It repeats this every second, and each time it gets a report.
     case subscribe

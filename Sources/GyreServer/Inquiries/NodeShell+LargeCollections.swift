@@ -6,6 +6,9 @@ import GyreNode
 import NIOCore
 
 /// Refuses changes after which a large collection would be read-only (docs/internals/large-collections.md).
+///
+/// A member that does not answer in time is ignored. Other owners have its keys, and an operator may need to lower a
+/// quorum precisely because nodes are down.
 extension NodeShell {
     /// How long a member may take to name its large collections.
     private static let searchTimeoutMax = TimeSpan.seconds(2)

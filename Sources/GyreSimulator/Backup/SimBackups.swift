@@ -3,6 +3,9 @@ import GyreCut
 import GyreMessages
 
 /// Takes one backup after another from a simulated cluster, as `CutSource` does from a real one, and checks each.
+///
+/// A backup is not checked if the database has fallback nodes, a disk has been lost, and another node is absent. The
+/// workload has no upgrades and no regions, and does not write backup files.
 final class SimBackups {
     typealias Continuation = () throws(Violation) -> Void
 

@@ -8,6 +8,16 @@ import NIOCore
 ///
 /// Histories are taken where writes happen: at the coordinator's disk, which the simulator sees. Against them every
 /// context that a disk, a peer or a client ever gets to see is checked. Pure value; not shared between threads.
+///
+/// In a bucket with ballots, the sets also record which writes a ballot pins. A marked write that was never
+/// acknowledged may be dropped by any higher ballot. An acknowledged one may be missing only if a write with a higher
+/// ballot has replaced it. Records without ballots get neither exemption.
+///
+/// One more kind of write may disappear without being superseded or deleted: a write that its coordinator lost in a
+/// power failure before the sync, and that no other node ever received. Later dots of the same node cover it. This is
+/// safe only because a coordinator sends nothing before its local disk has the write. In runs marked `send-early`, it
+/// is safe because the coordinator issues its dots under a new name after each crash. The injected bug
+/// `sendBeforeOwnDisk` shows what happens otherwise.
 struct KeyHistory: Sendable {
     /// One put as its coordinator applied it.
     struct Entry: Sendable {

@@ -1,6 +1,22 @@
 /// A mistake made on purpose at the border between the node and its world. A value, never global.
 ///
-/// `docs/internals/testing.md` says for each what it stands for and which invariant it breaks.
+/// Step `32-known-faults` requires that each one is caught (docs/internals/testing.md).
+///
+/// Some injected bugs only approximate their mistake, because the node enforces the rule internally.
+/// `countBelowPromise` and `acceptWhilePrepared` acknowledge the record without storing it at that time.
+/// `storeWithoutLock` makes the owner grant the lock again when a forwarded write arrives, and `fillAtOnce` presents
+/// the new disk's questions as those of another owner.
+///
+/// - `countSeedsOfProposerOnly`: A node that is waiting for seeds stays in the state `joining`, so it is never proposed
+///   as an initial member. The world therefore removes the node's unresponsive seeds as soon as it is connected to a
+///   node that has satisfied its own seed rule.
+/// - `serveBeforeCommit`: A node serves clients only when it has a committed ring. The world therefore tells the node
+///   that the agreed ring is committed, but omits the cluster ID. The node then stores writes before it has an ID.
+///
+/// Two rules of strict keys have no injected bug, because other rules mask their absence. A holder that uses a ballot
+/// below the one that it has read is stopped by `Siblings.propose` and `RecordRules.admits`. Filling a new disk during
+/// a get is harmless while owners refuse records from the old identity. No schedule covers the versions of another
+/// region.
 package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     /// The disk answers when bytes are written, not when they are synced.
     case acknowledgeBeforeSync

@@ -5,6 +5,11 @@ import GyreRing
 import GyreStorage
 
 /// INV 32 to 34: clusters stay apart, each has one ID, and none gets stuck.
+///
+/// The documented limits of cluster IDs do not count as violations. A new node that has a seed in another cluster may
+/// join that cluster, and wiped nodes may form a separate cluster. INV 34 is therefore not required in `wipedFounder`,
+/// `wipedMajority` and `foreignSeed`, or of a cluster that has lost a member in one of these ways. `wipedFounder` and
+/// `wipedMajority` may also lose writes. INV 32 applies without exception.
 extension IdentityWorld {
     /// How long nodes may take to settle without faults.
     private static let settleTimeout = TimeSpan.seconds(60)

@@ -7,6 +7,9 @@ import NIOCore
 
 /// Connections as the server has them: each carries messages one way, only its dialler checks the cluster ID, and the listener
 /// dials back.
+///
+/// This file duplicates rules of the shell. Update it when they change in `GyreServer/Peers` or
+/// `NodeShell+ClusterID.swift`.
 extension IdentityWorld {
     enum LinkEvent {
         /// The dialler's hello arrives at the address.

@@ -10,6 +10,9 @@ import NIOCore
 ///
 /// `SimWorld` assumes one cluster, fixed addresses and symmetric connections. This world assumes none of them, and has only the
 /// clients and checkers that concern cluster identity. It is confined to the thread that runs it.
+///
+/// This world does not model DNS, regions, the removal of members, `GyreClient`, or the queries that a server sends to
+/// its peers before it starts its node.
 final class IdentityWorld {
     /// Everything that can be due.
     enum Event {

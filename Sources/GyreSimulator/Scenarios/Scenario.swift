@@ -18,7 +18,58 @@ package struct ScenarioError: Error, Hashable, Sendable, CustomStringConvertible
 
 /// A story as text: one cluster, one step a line, and behind `->` what the step must print.
 ///
-/// `docs/internals/simulator.md` lists the verbs. Pure value; safe from any thread.
+/// Pure value; safe from any thread.
+///
+/// The first line names the nodes and configures the cluster:
+///
+/// - `n=3`, `r=2`, `w=2`: N, R and W
+/// - `seed=7`: The random seed
+/// - `bucket=redis`: Use the bucket `redis`, which is last-write-wins.
+/// - `sloppy=off`: Disable sloppy quorums.
+/// - `hint-bytes=0`: The size limit of the hint store
+/// - `catch-up=off`: Do not compare replicas after a hint was rejected.
+/// - `exchange=10s`: The interval between comparisons of a partition
+/// - `collect=1s`: The interval between rounds of tombstone garbage collection, which is otherwise off
+///
+/// The remaining lines are steps:
+///
+/// - `put KEY VALUE via NODE`: Write with the causal context of the writer's last response.
+/// - `get KEY via NODE`, `delete KEY via NODE`: Read or delete a key.
+/// - `kill NODE…`: Kill the processes.
+/// - `cut-power NODE…`: Power off the machines without notice to their peers.
+/// - `start NODE…`: Start the nodes.
+/// - `cut NODE…`: Disconnect these nodes from all others, but not from each other.
+/// - `mend`: Restore all links.
+/// - `wipe NODE`: Destroy the node's disk. The node is then down.
+/// - `blank NODE`: Like `wipe`, and the new disk has no record of the node's identity.
+/// - `copy NODE`: Copy the node's disk.
+/// - `put-back NODE`: Replace the disk with its copy. The node is then down.
+/// - `rot KEY at NODE`: Flip one bit of a record.
+/// - `lose KEY at NODE`: Silently remove a record.
+/// - `clock NODE behind 30s`, `clock NODE ahead 30s`: Move the node's wall clock.
+/// - `run 30s`: Let time pass, from 1 ms to 1 h.
+/// - `repair via NODE`, `progress via NODE`: Start a repair, or show its progress.
+/// - `hints`, `held KEY`, `equal KEY`, `equal all`, `trees at NODE`, `counter NAME at NODE`, `events`: Inspect the
+///   state without changing it.
+/// - `moment via NODE`: Record which writes have been made so far.
+/// - `clear via NODE`: Delete the writes up to the recorded moment, or all writes if there is none.
+/// - `converge`: End all faults and check every invariant, as at the end of a run.
+/// - `join NODE`, `join NODE held`: Start a new node, which joins or waits for a place.
+/// - `leave NODE via NODE`, `remove NODE via NODE`, `replace NODE with NODE`: Change the members.
+/// - `ring at NODE`: Show the owners that the node knows.
+///
+/// A scenario may destroy, replace or damage the disk of only one node.
+///
+/// Reads and writes accept these options:
+///
+/// - `r=3` (`get`): R
+/// - `w=3` (`put`, `delete`): W
+/// - `strict` (`get`, `put`, `delete`): Do not count fallback nodes.
+/// - `by=ann` (`get`, `put`, `delete`): The name of the client. Each client remembers its own causal contexts.
+/// - `blind`, `overwrite` (`put`): Replace nothing, or replace whatever the coordinator has stored.
+/// - `times=60` (`put`): Repeat the put. A `#` in the key, as in `item-#`, stands for the repetition number.
+/// - `by=ann,bob` (`put` with `times=`): The writers take turns.
+/// - `reading` (`put` with `times=`): All writers read the key before each round.
 package struct Scenario: Sendable {
     /// The longest text that is read, in bytes.
     package static let bytesMax = 64 << 10

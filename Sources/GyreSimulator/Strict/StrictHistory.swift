@@ -3,6 +3,18 @@ import GyreHistory
 import GyreRedis
 
 /// What the clients of the strict workload have asked and were told (INV 35).
+///
+/// The history is relaxed only where the guarantee ends:
+///
+/// - A write without a reply may take effect at any later time. After `-UNKNOWN`, a locked write must not take effect
+///   after a later acknowledged write. For a plain `SET`, this is required only in runs without clock faults and
+///   restarts, because both put the ballots of a node ahead of the true time.
+/// - An operation on `expiring` counts as unanswered if it is in progress within 100 ms of an expiry. Runs with clock
+///   faults do not use that key, and all clocks are corrected before the final reads.
+/// - The `weak` keys are not linearizable. A final value must not come from a write that ended before another
+///   acknowledged write began (INV 36). This also covers the writes from before a switch or an upgrade. A `SET` of such
+///   a key can end with `-UNKNOWN` even without faults.
+/// - A record is corrupted only while all owners store the same record.
 struct StrictHistory {
     /// More than the largest difference between two clocks in a run without clock faults.
     static let clockErrorMax = TimeSpan.milliseconds(100)

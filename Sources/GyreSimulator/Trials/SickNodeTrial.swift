@@ -2,6 +2,17 @@ import GyreBase
 import GyreMembership
 
 /// A cluster under load in which the last node, or every node, has a fault for a while.
+///
+/// The targets are:
+///
+/// - No command that is sent at least one second after the fault fails, and the p99 of each kind of command is at most
+///   twice its p99 before the fault. This does not apply to `cut-off`. A command that is queued behind a failed write
+///   of that first second may be refused without running.
+/// - The sick node reports its fault within 15 s, and sheds its clients. The other nodes learn of the fault in the same
+///   time, unless the node is cut off, and never report a fault of their own.
+/// - Within 30 s after the fault ends, all nodes are healthy and no node considers a peer slow.
+///
+/// If all nodes have the same fault, none may shed its clients, and all must recover.
 package struct SickNodeTrial: Sendable {
     /// The name for `gyre simulate --trial`.
     package let name: String

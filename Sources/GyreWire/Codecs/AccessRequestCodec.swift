@@ -1,6 +1,19 @@
 import GyreBase
 import GyreMessages
 
+/// On the wire, by type:
+///
+/// - 1 enable
+/// - 2 disable
+/// - 3 add secret: stored secret
+/// - 4 replace secrets: stored secret
+/// - 5 remove old secret
+/// - 6 remove secrets
+/// - 7 grant: grant
+/// - 8 revoke: grant
+/// - 9 remove
+/// - 10 set rules: new rules, old rules
+/// - 11 remove secret (format 25): stored secret
 extension UserChange {
     private enum Kind {
         // On the wire; never renumber.
@@ -89,6 +102,13 @@ extension AccessMode {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 mode
+/// - 2 set mode: u8 mode
+/// - 3 users
+/// - 4 user: user name
+/// - 5 change: user name, flag must be new, list (≤ 256) of user changes
 extension AccessRequest {
     private enum Kind {
         // On the wire; never renumber.
@@ -134,6 +154,8 @@ extension AccessRequest {
     }
 }
 
+/// Each user in an access response consists of the user name, u8 flags (1 enabled, 2 has rules), the u8 number of
+/// secrets, the grants, and the rules if the user has any.
 extension AccessReport {
     /// Appends the mode, then the users: name, 1 if enabled plus 2 if it has rules, how many secrets, grants, and those rules.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {

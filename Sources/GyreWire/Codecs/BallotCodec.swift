@@ -2,6 +2,19 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
+/// The last byte of `replicate` has the role of the record in its high four bits, and the need in its low four bits.
+/// The byte is omitted if it is zero. Depending on the role, the receiver does the following:
+///
+/// - 0 copy: merges the record. This is the role of all repairs, and of all writes to keys that are not strict.
+/// - 1 proposal: accepts the ballot of the record, unless it has stored or promised a higher one
+/// - 2 confirmation: accepts the ballot only while the lock stands to which it has promised that ballot
+///
+/// A proposal has four additional outcomes:
+///
+/// - 6 superseded: Not stored. The receiver stores a higher ballot, and has never seen the proposed versions.
+/// - 7 outbid: Not stored. The receiver has promised a higher ballot.
+/// - 8 uncounted: Stored, but not counted toward the majority, because the receiver is being rebuilt.
+/// - 9 overwritten: Not stored. The receiver stores a higher ballot, and may have had the proposed versions before.
 extension RecordRole {
     /// Appends the last byte of `replicate`: the role in the high four bits, and the disk need in the low four. The byte
     /// is omitted if it is zero.
@@ -20,6 +33,13 @@ extension RecordRole {
     }
 }
 
+/// A promise has the following flags. Flags 4 and 8 are mutually exclusive, and without either, the answer is a digest.
+///
+/// - 1: The promise outlives the lock.
+/// - 2: Acquire the lock if it is free. The grant is then a u32 maximum time in ms, instead of the u64 number of a held
+///   lock.
+/// - 4: Answer with the record.
+/// - 8: Answer with the record, but of a journal only with the entries after the mark. The journal mark is present.
 extension PromiseRequest {
     private enum Flag {
         // On the wire; never renumber.

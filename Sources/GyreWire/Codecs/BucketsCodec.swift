@@ -2,6 +2,14 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
+/// On the wire, by type:
+///
+/// - 1 `n`: u8
+/// - 2, 3, 4, 5 `r`, `w`, `pr`, `pw`: quorum
+/// - 6 `conflicts`: u8: 0 unset, 1 siblings, 2 lww
+/// - 7 `ttl`: varint in ms, 0 to unset
+/// - 8 `sloppy`: u8: 0 unset, 1 on, 2 off
+/// - 9 `home`: optional (text region, flag moving)
 extension BucketChange {
     private enum Kind {
         // On the wire; never renumber.

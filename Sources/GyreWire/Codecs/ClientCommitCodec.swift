@@ -3,6 +3,8 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
+/// In a transaction, a read consists of a name, an optional dot and a context. A write consists of a name and a flag
+/// that is 1 for a put. A put continues with an optional varint TTL in ms, metadata and a counted value.
 extension ClientCommit {
     /// Appends the reads (name, optional stamp, context), then the writes (name, and for a put optional TTL, metadata, value).
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {

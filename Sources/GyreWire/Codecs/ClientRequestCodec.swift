@@ -3,6 +3,43 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
+/// On the wire, by type:
+///
+/// - 1 put: id, name, seen, u8 flags, quorum W, quorum PW, [varint TTL in ms], [u64 hybrid time], [u64 cluster ID,
+///   write ballot], metadata, counted value
+/// - 2 get: name, quorum R, quorum PR, flag omit values (`headOnly`)
+/// - 3 delete: id, name, seen, quorum W, quorum PW
+/// - 4 status
+/// - 5 locate: name
+/// - 6 bucket list
+/// - 7 bucket show: counted bucket
+/// - 8 bucket set: counted bucket, list (≤ 32) of bucket changes
+/// - 9 list: optional counted bucket (≤ 255), counted prefix (≤ 4,096), position, u32 limit
+/// - 10 compare: u32 partition, exchange question (type 1 to 4, or 7)
+/// - 11 moment: optional u64 hybrid time
+/// - 12 clear: counted bucket (≤ 255), counted prefix (≤ 4,096), moment, position, optional end position
+/// - 13 access: access request
+/// - 14 login: user name, counted secret (≤ 1,024)
+/// - 15 get, by a reader that supports journals: as 2, then a journal mark
+/// - 0x10 explain: name
+/// - 0x11 repair: repair
+/// - 0x12 repair counts: u64 ID
+/// - 0x13 repair cancel: u64 ID
+/// - 0x20 ring: ring request
+/// - 0x21 transaction: list of reads, list of writes
+/// - 0x22 inquiry: u8 topic, counted JSON (≤ 1 MiB)
+/// - 0x23 relay: node, a request for that node (type 4, 10, 0x11 to 0x13, 0x20, 0x22 or 0x25)
+/// - 0x24 key operation: name, quorums R, PR, W and PW, flag locks, optional u32 read timeout in ms, operation
+/// - 0x25 cut: cut request
+///
+/// Several requests share these fields:
+///
+/// - id: u64 client, u64 sequence
+/// - seen: type 1 (given) followed by a context, type 2 (overwrite) or type 3 (blind)
+/// - moment: context of the first dots that have not been issued, u64 hybrid time
+///
+/// Request 10, its response 9, and timestamps in the puts of clients were added without a new version. Only
+/// `gyre backup` and `gyre restore` send them, and an older node closes the connection when it receives one.
 extension ClientRequest {
     private enum Kind {
         // On the wire; never renumber.
@@ -173,6 +210,16 @@ extension ClientRequest {
     }
 }
 
+/// The fields of a put that are shown in square brackets are present only if their flag is set.
+///
+/// - 1: Write only if the key is absent.
+/// - 2: A TTL is present. From format 13 on, 2⁶⁴ − 1 means no TTL, regardless of the bucket's setting.
+/// - 4: A timestamp (hybrid time) is present. Used in forwarded puts and by `gyre restore`.
+/// - 8: The need is an update.
+/// - 16: The need is a removal. This flag and flag 8 are mutually exclusive.
+/// - 32: The limits for clients do not apply.
+/// - 64: A cluster ID and a ballot are present. Only nodes set this flag, and a client's put that has it is rejected.
+/// - 128: The put is a plain `SET`, for which no owner has made a promise. It requires flag 64.
 extension PutRequest {
     private enum Flag {
         // On the wire; never renumber.

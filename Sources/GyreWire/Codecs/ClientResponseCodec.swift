@@ -4,6 +4,27 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
+/// On the wire, by type:
+///
+/// - 1 stored: u8 acks, u8 needed, context
+/// - 2 found: counted record, always without ballots
+/// - 3 not found: context
+/// - 4 status: see `StatusReport`
+/// - 5 location: u64 token, u32 partition, list (≤ 255) of nodes
+/// - 6 failed: failure
+/// - 7 buckets: u8 N, u8 R, u8 W, bucket records. From version 20 on, then for each record: flag `sloppy`, u8
+///   `StrictGuarantee`.
+/// - 8 listed: list (≤ 14,096) of counted names (≤ 4,096), optional position
+/// - 9 compared: exchange answer
+/// - 10 moment: moment
+/// - 11 cleared: varint number of keys, optional position
+/// - 12 access: u8 mode, list (≤ 4,096) of users
+/// - 0x10 explained: see `ExplainReport`
+/// - 0x11 repairing: repair counts, flag finished, list (≤ 1,024) of nodes that did not respond
+/// - 0x20 ring: see `RingReport`
+/// - 0x22 inquired: counted JSON (≤ 15 MiB). `Sources/GyreInquiries` defines the fields of each topic.
+/// - 0x24 operated: see `KeyOutcome`
+/// - 0x25 cut: cut response
 extension ClientResponse {
     private enum Kind {
         // On the wire; never renumber.
@@ -148,6 +169,12 @@ extension LocationReport {
     }
 }
 
+/// On the wire:
+///
+/// 1. node, text cluster, u32 partitions, u8 replicas, u64 ring epoch, u64 ring hash, u64 keys, u64 disk bytes
+/// 2. the members: list (≤ 1,024) of (member, varint owned slots)
+/// 3. the stored hints: list (≤ 1,024) of (target node, varint count, varint bytes, varint age in ms)
+/// 4. the counters: list (≤ 1,024) of (text name (≤ 128), varint value)
 extension StatusReport {
     /// Appends me, cluster, Q, N, ring epoch, ring hash, keys, disk bytes, members with their slots, hints, counters.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {

@@ -7,6 +7,16 @@ private let partitionsMax = 65_536
 /// The longest key of a transaction's record.
 private let transactionKeyBytesMax = 64
 
+/// A *cut request* of type 1 starts an attempt, and has a u32 limit in ms and a list (≤ 1,024) of excluded nodes. A
+/// request of type 2 has a u64 view and one of these questions:
+///
+/// - 1 keep open: Answered by 2.
+/// - 2 close: Answered by 3.
+/// - 3 compare: u32 partition, exchange question. Answered by 4.
+/// - 4 transactions: optional counted key (≤ 64) after which to continue. Answered by 5.
+/// - 5 partitions with objects: Answered by 6.
+/// - 6 partitions with hints: optional target after which to continue. Answered by 6.
+/// - 7 hints: u32 partition, node target, optional name after which to continue. Answered by 4.
 extension CutRequest {
     private enum Kind: UInt8 {
         // On the wire; never renumber.
@@ -95,6 +105,14 @@ extension ViewQuestion {
     }
 }
 
+/// A *cut response* is one of the following. Any question is answered with type 3 if its view does not exist.
+///
+/// - 1 report: see `CutReport`
+/// - 2 open
+/// - 3 closed
+/// - 4 compared: exchange answer, flag some records cannot be read
+/// - 5 transactions: list (≤ 512) of (counted key, counted value) as they are stored, flag complete
+/// - 6 partitions: list (≤ 65,536) of u32 partitions, optional node target, flag some records cannot be read
 extension CutResponse {
     private enum Kind: UInt8 {
         // On the wire; never renumber.
@@ -161,6 +179,13 @@ extension CutResponse {
     }
 }
 
+/// On the wire:
+///
+/// 1. u8 outcome: 1 taken, 2 late, 3 busy, 4 the ring is changing
+/// 2. u64 longest pause in µs, u64 cluster time in ms, u8 smallest W
+/// 3. a list (≤ 1,024) of (node, u64 view)
+/// 4. a list (≤ 1,024) of absent nodes, and a list (≤ 1,024) of late nodes
+/// 5. a list (≤ 65,536) of partitions, each of which is a list of its owners
 extension CutReport {
     fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeInteger(self.outcome.rawValue)
@@ -196,6 +221,16 @@ extension CutReport {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 probe: u64 ring version, u64 ring hash
+/// - 2 ready
+/// - 3 hold: u64 ring version, u64 ring hash, u32 limit in ms
+/// - 4 holding: u64 view, u8 smallest W
+/// - 5 refused: u8 reason: 1 unavailable, 2 busy, 3 the ring is changing
+/// - 6 release: u64 view
+/// - 7 released: u64 view, flag was holding, u64 pause in µs
+/// - 8 cancel
 extension CutMessage {
     private enum Kind: UInt8 {
         // On the wire; never renumber.

@@ -2,6 +2,21 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
+/// On the wire, by type:
+///
+/// - 1 root: u64 root hash
+/// - 2 leaves: u32 mask of inner nodes
+/// - 3 keys: u64 first token, u64 last token, optional name after which to continue
+/// - 4 records: names
+/// - 5 merge: named records
+/// - 6 suspect: u16 leaf. Not answered.
+/// - 7 objects: as 3
+///
+/// Questions and answers share these fields:
+///
+/// - names: varint count (≤ 512), then that many names
+/// - named records: varint count (≤ 512), then that many (name, counted record). An absent record is empty.
+/// - words: varint count (≤ 1,024), then that many u64
 extension ExchangeQuestion {
     private enum Kind {
         // On the wire; never renumber.
@@ -66,6 +81,18 @@ extension ExchangeQuestion {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 same
+/// - 2 inners: words
+/// - 3 not ready
+/// - 4 leaves: words
+/// - 5 keys: flag complete, list (≤ 512) of (name, u64 digest)
+/// - 6 records: named records
+/// - 7 merged: u32 number of records that the merge changed
+/// - 8 overloaded
+/// - 9 merged in part: as 7
+/// - 10 objects: flag complete, named records
 extension ExchangeAnswer {
     private enum Kind {
         // On the wire; never renumber.
@@ -149,6 +176,12 @@ extension ExchangeAnswer {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 start: repair
+/// - 2 counts: u64 ID, repair counts, flag finished
+/// - 3 cancel: u64 ID
+/// - 4 missed: node, u32 partition
 extension RepairMessage {
     private enum Kind {
         // On the wire; never renumber.
@@ -196,6 +229,7 @@ extension RepairMessage {
     }
 }
 
+/// On the wire: u64 ID, flag dry run, optional u32 partition, optional counted bucket (≤ 255), optional node.
 extension RepairRequest {
     /// Appends id, dry, then partition, bucket and node, each behind a flag.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
@@ -220,6 +254,8 @@ extension RepairRequest {
     }
 }
 
+/// The repair counts are nine u64 values: comparisons planned, done, in sync and failed; keys differing and repaired;
+/// bytes sent; and the sum of the root hashes before and after the repair.
 extension RepairCounts {
     /// Appends all numbers in the order of their declaration, 8 bytes each.
     func encode(into buffer: inout ByteWriter) {
@@ -246,6 +282,8 @@ extension RepairCounts {
     }
 }
 
+/// An inspection consists of the counted record without its values, u64 digest, u64 bytes, flag corrupt, a list (≤ 255)
+/// of the nodes for which the sender stores hints, and an optional u64 leaf hash.
 extension Inspection {
     /// Appends heads, digest, bytes, corrupt, targets of hints, and the leaf behind a flag.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
@@ -272,6 +310,11 @@ extension Inspection {
     }
 }
 
+/// On the wire:
+///
+/// 1. u64 token, u32 partition, u16 leaf
+/// 2. list (≤ 255) of (node, optional u8 position among the owners, optional inspection)
+/// 3. list (≤ 255) of the nodes that a read would query
 extension ExplainReport {
     /// Appends token, partition, leaf, entries, readers.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {

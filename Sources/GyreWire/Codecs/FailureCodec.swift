@@ -2,6 +2,27 @@ import GyreBase
 import GyreMessages
 
 /// The wire has ten kinds of failure. The other causes are sent as one of those, so that programs of every version can read them.
+///
+/// - 1 unavailable: u8 needed, u8 got
+/// - 2 unknown: u8 needed, u8 got
+/// - 3 overloaded
+/// - 4 too large: u64 limit
+/// - 5 timeout
+/// - 6 bad request: reason
+/// - 7 not a member
+/// - 8 corrupt
+/// - 9 exists
+/// - 10 denied: reason
+///
+/// The other causes are sent as follows:
+///
+/// - full disk: *unavailable* with 0 and 0
+/// - clocks that disagree: *unavailable* with 255 and 255
+/// - busy lock, conflict: *exists*
+/// - read-only bucket, long list, missing segment, unexpected response: *bad request* with a fixed reason
+///
+/// The reason for a read-only bucket ends with the name of its home region. Since format 23, this is followed by
+/// `; bucket ` and the name of the bucket as UTF-8, with `?` in place of each control character.
 extension Failure {
     private enum Kind {
         // On the wire; never renumber.

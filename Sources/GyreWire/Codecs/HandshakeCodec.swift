@@ -6,6 +6,11 @@ import NIOCore
 // These two payloads never change, not even with a newer protocol version: they are what two versions agree on a third
 // with. What a later version has to add, it says in new kinds of role and reply, or after the handshake.
 
+/// The role on the wire, by type:
+///
+/// - 1 client: text name (≤ 255)
+/// - 2 peer: node, address, u32 partitions, u8 replicas (0 once the ring records N)
+/// - 3 node of another region
 extension Hello {
     private enum RoleKind {
         // On the wire; never renumber.
@@ -52,6 +57,12 @@ extension Hello {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 welcome: u16 version, text cluster, node
+/// - 2 refused: reason
+/// - 3 welcome of a peer by a node that has a region: as 1, then text region
+/// - 4 welcome with a cluster ID: see `Welcome`
 extension HelloReply {
     private enum Kind {
         // On the wire; never renumber.

@@ -30,6 +30,12 @@ extension KeyOperationRequest {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 increment: i64
+/// - 2 change: optional u8 collection type, optional context seen, flag return members, list (≤ 2,097,152) of edits
+///
+/// The collection types are 1 set, 2 hash, 3 sorted set, 4 list and 5 stream.
 extension KeyOperation {
     private enum Kind {
         // On the wire; never renumber.
@@ -70,6 +76,15 @@ extension KeyOperation {
     }
 }
 
+/// Each edit starts with its type and a counted name. Some have further fields:
+///
+/// - 1 add
+/// - 2 put: counted value, optional varint expiry in ms since 1970
+/// - 3 increment: i64
+/// - 4 score: u64 with the bits of an IEEE 754 double, which must not be NaN
+/// - 5 push: flag front
+/// - 6 remove
+/// - 7 remove the fields that start with the name
 extension MemberEdit {
     private enum Kind {
         // On the wire; never renumber.
@@ -139,6 +154,13 @@ extension MemberEdit {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 incremented: i64 sum
+/// - 2 changed: context, optional member listing
+/// - 3 the read timed out, and nothing was written
+///
+/// A member listing is a u8 collection type and a list of (counted name, counted value, flag is a number).
 extension KeyOutcome {
     private enum Kind {
         // On the wire; never renumber.

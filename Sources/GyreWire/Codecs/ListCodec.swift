@@ -39,6 +39,12 @@ extension ListedNames {
     }
 }
 
+/// A list request consists of a position, a u64 last token, an optional counted bucket (≤ 255), a counted prefix
+/// (≤ 4,096) and a scope:
+///
+/// - omitted: all, including deleted ones
+/// - 1 live objects
+/// - 2 all objects in the given groups of tokens: list (≤ 4,096) of positions, ascending
 extension ListQuestion {
     private enum Scope {
         // On the wire; never renumber.
@@ -92,6 +98,10 @@ extension ListQuestion {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 page: list (≤ 4,096) of (name, counted record without values and metadata), optional position
+/// - 2 refused
 extension ListAnswer {
     private enum Kind {
         // On the wire; never renumber.

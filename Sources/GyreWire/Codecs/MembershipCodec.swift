@@ -16,6 +16,9 @@ extension PeerAddress {
     }
 }
 
+/// A member consists of node, text name, address, text zone, varint weight, u8 state, varint record version, varint
+/// incarnation, u8 liveness, text software version, and a list (≤ 16) of labels. Each label is a text name and a text
+/// value, and the labels are sorted by name. Every field must be within the limits of `MemberRecord`.
 extension MemberRecord {
     /// The fewest bytes of an encoded record, one byte for each counted text that may be empty.
     static let encodedBytesMin = 8 + 2 + 4 + 1 + 1 + 1 + 1 + 1 + 1 + 1 + 1
@@ -110,6 +113,15 @@ extension Accusation {
     }
 }
 
+/// On the wire, by type. *Members* is a list (≤ 1,024) of members.
+///
+/// - 1 ping: u64 sequence, members
+/// - 2 ack: u64 sequence, members
+/// - 3 ping request: u64 sequence, node, members
+/// - 4 state request: members
+/// - 5 state: members
+/// - 6 nack: u64 sequence
+/// - 7 accusations: list (≤ 64) of (accused node, accusing node, varint incarnation)
 extension MembershipMessage {
     private enum Kind {
         // On the wire; never renumber.

@@ -4,6 +4,52 @@ import GyreMembership
 package import GyreMessages
 import NIOCore
 
+/// The payloads by frame kind, in the notation of docs/internals/wire.md:
+///
+/// - 0x20 replicate: u64 tag, name, counted record, role and need
+/// - 0x21 replicated: u64 tag, u8 outcome: 1 durable, 2 overloaded, 3 corrupt, 4 malformed, 5 hints full, 6 to 9 for a
+///   proposal (`BallotCodec.swift`)
+/// - 0x22 fetch: u64 tag, name, flag whole record
+/// - 0x23 fetched: u64 tag, type: 1 counted record, 2 u64 digest, 3 absent, 4 corrupt, 5 overloaded
+/// - 0x24 forward: u64 tag, u32 timeout in ms, request
+/// - 0x25 forwarded: u64 tag, response
+/// - 0x26 membership: membership message
+/// - 0x27 hint: u64 tag, target node, name, counted record. Answered by replicated.
+/// - 0x28 fetchHint: u64 tag, target node, name, flag whole record. Answered by fetched.
+/// - 0x29 exchange: u64 tag, u32 step, u32 partition, question
+/// - 0x2A exchanged: u64 tag, u32 step, answer
+/// - 0x2B repair: repair message
+/// - 0x2C inspect: u64 tag, name
+/// - 0x2D inspected: u64 tag, inspection
+/// - 0x30 buckets: type 1 (digest): u64 hash. Type 2 (records): flag `wantsRest`, bucket records.
+/// - 0x31 ring: type 1 (digest): u64 hash. Type 2: ring state. Type 3: ring state with `wantsRest`.
+/// - 0x34 list: u64 tag, list request
+/// - 0x35 listed: u64 tag, list response
+/// - 0x36 traced: trace, u8 kind, the payload of that kind
+/// - 0x37 lock: lock message
+/// - 0x38 clocks: u64 wall clock in ms, u64 hybrid time, up to 1,024 clock readings until the end of the payload
+/// - 0x39 tombstones: tombstone message
+/// - 0x3A access: as 0x30, with user records
+/// - 0x3B published: counted channel, counted message
+/// - 0x3C fetchTail: u64 tag, name, journal mark. Answered by fetched.
+/// - 0x3D behind: u64 tag, journal mark
+/// - 0x3E transaction: node, u64 number, transaction message
+/// - 0x3F region: messages of links and the change feed
+/// - 0x40 strictness: the `strict-redis` setting and the switch of buckets to strict keys
+/// - 0x41 cut: u64 attempt, cut message
+///
+/// Some of these need an explanation:
+///
+/// - `wantsRest` means that the message contains everything that the sender knows. A receiver that knows more replies
+///   with its own state.
+/// - A clock reading is a node, its u64 wall clock in ms and the u64 age of the reading in ms.
+/// - A trace is a trace ID (16 bytes), a span ID (8 bytes) and u8 flags. Neither ID is all zeros.
+/// - `published` carries a pub/sub message between Redis clients. The receiver does not answer it and does not forward
+///   it to other nodes.
+/// - `behind` answers a replicate whose journal tail does not continue from what the replica has.
+/// - In a get or a fetchTail, a journal mark with the checksum 1 asks for part of a large collection. With the name 0,
+///   a get returns the whole journal. With the name of the journal, the value of the answer is a page of up to 1 MiB
+///   that begins at the mark's length. With any other mark, the answer has only the entries after it, or none.
 extension PeerMessage {
     /// The kind of frame that carries the message.
     package var kind: FrameKind {
@@ -221,6 +267,21 @@ extension PeerMessage {
     }
 }
 
+/// On the wire, by type:
+///
+/// - 1 acquire: u64 tag, u32 maximum time to hold the lock in ms, name
+/// - 2 release: u64 tag, name
+/// - 3 waits: u64 tag. `granted` follows later.
+/// - 4 granted: u64 tag
+/// - 5 refused: u64 tag
+/// - 6 renew: u64 tag, u32 round, name
+/// - 7 renewed: u64 tag, u32 round
+/// - 8 acquire if free, and read: as 1. Answered by fetched.
+/// - 9 promise: u64 tag, name, write ballot, u8 flags, grant, [journal mark]. Answered by fetched or outbid.
+/// - 10 outbid: u64 tag, u64 ballot counter of the sender. With tag 0, the message only reports the counter.
+/// - 11 withdraw: as 2. It also ends the promise, because the holder has proposed nothing.
+/// - 12 floor: u64 ballot number that every new ballot must exceed. Sent to a node that fills a partition, and not
+///   answered.
 extension LockMessage {
     private enum Kind {
         // On the wire; never renumber.

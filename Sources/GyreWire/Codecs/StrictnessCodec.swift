@@ -1,6 +1,7 @@
 import GyreBase
 import GyreMessages
 
+/// On the wire, type 1 has a digest or records, as in frame kind 0x30, and type 2 has the progress of a switch.
 extension StrictnessMessage {
     private enum Kind {
         // On the wire; never renumber.
@@ -30,6 +31,8 @@ extension StrictnessMessage {
     }
 }
 
+/// On the wire: u64 round (0 for none), u8 last finished step (0 to 3), a flag for whether the node may hold keys, and
+/// a list of the u64 XXH3 hashes of the records that it is ready to switch.
 extension SwitchProgress {
     /// Appends the round, the stage, the flag, and the counted candidates.
     fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {

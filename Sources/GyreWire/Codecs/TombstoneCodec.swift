@@ -2,6 +2,16 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
+/// On the wire, by type:
+///
+/// - 1 list: u64 round, u64 view, u64 first token, u32 maximum count
+/// - 2 listed: u64 round, list (≤ 65,536) of (u64 token, u64 digest), u64 last token
+/// - 3 finish: u64 round
+/// - 4 marker: u64 round
+/// - 5 quiet: u64 round
+/// - 6 drop: u64 round, list of (u64 token, u64 digest)
+/// - 7 refused: u64 round
+/// - 8 finish, with the tombstones that may be removed: as 6
 extension TombstoneMessage {
     private enum Kind {
         // On the wire; never renumber.

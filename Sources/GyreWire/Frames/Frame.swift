@@ -3,6 +3,14 @@ package import GyreMessages
 import NIOCore
 
 /// One message as it travels. Pure value; buffers inside are slices of the bytes received.
+///
+/// The payloads by frame kind, in the notation of docs/internals/wire.md. `PeerCodec.swift` has the other kinds.
+///
+/// - 0x01 hello: u16 protocol version, text cluster (≤ 255), role
+/// - 0x02 helloReply: reply
+/// - 0x10 client request: u64 tag, u32 timeout in ms, request
+/// - 0x11 client response: u64 tag, response
+/// - 0x12 restore request: as 0x10, for a put with flag 32
 package enum Frame: Hashable, Sendable {
     /// The first frame of the side that dialled.
     case hello(Hello)

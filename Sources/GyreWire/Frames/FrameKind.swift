@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// What a frame carries. On the wire; never renumber; docs/internals/wire.md lists the payloads.
+/// What a frame carries. On the wire; never renumber; `Frame` and `PeerCodec.swift` list the payloads.
 package enum FrameKind: UInt8, Sendable, CaseIterable {
     /// `Hello`, the first frame of the side that dialled.
     case hello = 0x01

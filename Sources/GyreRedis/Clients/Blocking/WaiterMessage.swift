@@ -2,7 +2,29 @@ import GyreBase
 import GyreCausality
 import NIOCore
 
-/// What the nodes of a large cluster tell each other about blocked clients (docs/internals/wire.md).
+/// What the nodes of a large cluster tell each other about blocked clients.
+///
+/// A message on the channel `\0waiters` has a u8 type, a name and these fields:
+///
+/// - 1 register, to each reachable owner: varint since, u8 flags, varint read time
+/// - 2 filled, to an owner: varint serial number, or 0 if no acknowledgement is wanted
+/// - 3 wake, from an owner: varint next
+/// - 4 filled recently, from an owner to a new registrant: varint read time, varint age
+/// - 5 acknowledgement of type 2: varint serial number
+/// - 6 acknowledgement of type 3
+///
+/// *Since* is the cluster time in ms at which the sender's longest-waiting client began to wait, or 0 if it has no such
+/// client. Flag 1 asks for a wake on every fill during the next 30 s. Flag 2 asks for type 4 even if the owner still
+/// has an earlier registration. The *read time* is when the sender began the read that found the key empty, in ns of
+/// its monotonic clock. The owner only returns it, together with the *age* of the key's last fill in ns. Both are below
+/// 2⁶².
+///
+/// If *next* is not 0, it is the receiver's turn to pop. The value is then the *since* of the next node in line, or 2⁶⁴
+/// − 1 if there is none. The receiver answers with type 6 at once, and with type 1 after its read. It also sends type 2
+/// if it leaves elements.
+///
+/// Messages on this channel from older peers are dropped, because those peers forward anything that a client publishes
+/// on it.
 enum WaiterMessage: Equatable {
     /// Who waits for a key at the sender.
     struct Registration: Equatable {
