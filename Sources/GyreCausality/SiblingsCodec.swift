@@ -11,7 +11,7 @@ package struct SiblingsSummary: Hashable, Sendable {
     package let hasJournal: Bool
 }
 
-/// The frozen numbers of the encoding; docs/internals/causality.md shows the bytes. Never renumber.
+/// The frozen numbers of the encoding; docs/internals/storage-format.md shows the bytes. Never renumber.
 private enum Format {
     /// The version of the format, in the low four bits of the first byte.
     static let version: UInt8 = 0x01

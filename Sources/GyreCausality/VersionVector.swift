@@ -149,7 +149,7 @@ package struct VersionVector: Hashable, Sendable {
     }
 }
 
-// MARK: - Bytes (docs/internals/causality.md)
+// MARK: - Bytes (docs/internals/storage-format.md)
 
 extension VersionVector {
     /// The most bytes `encode` appends.

@@ -1,7 +1,7 @@
 package import GyreBase
 
 /// Which seeds must be among the founders of a cluster, so that nodes with the same seed list cannot found two
-/// (docs/internals/identity.md).
+/// (docs/internals/ring.md).
 package enum SeedRule: Hashable, Sendable {
     /// More than half of the seeds, counting this node as one, and at least `foundersMin` nodes in all.
     case majority(foundersMin: Int)

@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// The bytes that keep one partition's tree over a clean stop, frozen (docs/internals/merkle.md). Integers are
+/// The bytes that keep one partition's tree over a clean stop, frozen (docs/internals/storage-format.md). Integers are
 /// big-endian: version 0x01, Q (4 bytes), partition (4), fingerprint of the salt (8), form (1), leaves, XXH3 of all
 /// before (8).
 ///

@@ -16,7 +16,7 @@ package enum RingMessage: Hashable, Sendable {
     }
 }
 
-/// The one form of a ring state, on the wire and on disk; docs/internals/ring-changes.md shows the bytes.
+/// The one form of a ring state, on the wire and on disk; docs/internals/storage-format.md shows the bytes.
 extension RingState {
     private static let documentVersion: UInt8 = 0x01
     /// That of a state which says its N; since `FormatVersion.replicas`.

@@ -35,7 +35,7 @@ struct BallotCodecTests {
         #expect(Siblings.hasBallots(golden))
     }
 
-    /// The example of docs/internals/causality.md.
+    /// An example of the layout in docs/internals/storage-format.md.
     @Test func oneMarkedVersionHasItsGoldenBytes() throws {
         try self.check(self.marked(), prefix: "02 1c 01 \(Self.clusterE) \(Self.ballot) 0100 00", rest: Self.oneVersion)
     }

@@ -3,7 +3,7 @@ import GyreCausality
 import NIOCore
 import Testing
 
-/// The golden bytes of format 11, as docs/internals/merging.md has them.
+/// The golden bytes of format 11, as docs/internals/storage-format.md has them.
 struct MergingFormatTests {
     private func put(
         _ counter: UInt64, _ metadata: VersionMetadata, _ value: ByteBuffer, expiry: UInt64? = nil,

@@ -4,7 +4,7 @@ import NIOCore
 import Testing
 
 @Suite struct SiblingsCodecTests {
-    /// The example of docs/internals/causality.md.
+    /// An example of the layout in docs/internals/storage-format.md.
     private static let golden: [UInt8] = [
         0x11,  // format 1, some version expires
         0x02,  // two versions

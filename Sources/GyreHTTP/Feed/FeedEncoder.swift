@@ -10,6 +10,8 @@ import Synchronization
 /// Reads and encodes the changes for all HTTP readers of a node, within a share of `--memory`. Sendable.
 ///
 /// A record for which there is no room is dropped at once and read again later, so a waiting reader holds no memory.
+///
+/// Large records are encoded on a separate thread, because the threads of the HTTP handlers also answer `/healthz`.
 final class FeedEncoder: Sendable {
     /// Equal for changes that have the same JSON.
     private struct Identity: Hashable {

@@ -1,7 +1,7 @@
 import GyreBase
 
 /// A Bloom filter (Bloom 1970) over XXH3, in the bytes that LevelDB keeps in its tables; frozen under the name
-/// `gyre.bloom.xxh3.v1` (docs/internals/bloom-filter.md).
+/// `gyre.bloom.xxh3.v1` (docs/internals/storage-format.md).
 ///
 /// Shape: bit array, then one byte with the number of probes. One 64-bit hash a key; each probe multiplies it by an odd
 /// constant and takes the upper half, so that probes behave as if independent even in filters of a few hundred bits,

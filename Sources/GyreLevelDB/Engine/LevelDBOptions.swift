@@ -35,15 +35,22 @@ package struct LevelDBOptions: Sendable {
     /// With `interval`, the longest time between a write and its sync.
     package var syncIntervalMilliseconds = 100
     /// Writes are sorted in memory up to this many bytes before they become a table.
+    ///
+    /// A larger buffer causes more CPU cache misses per write, and a smaller one more compactions.
     package var writeBufferBytes = 8 << 20
     /// The log grows by this many bytes ahead of its use, so that a sync writes data alone; zero lets each write make it
     /// longer. Of use where each commit is synced.
+    ///
+    /// The zeros are really written, because the first write to a merely reserved block also changes the file's
+    /// metadata. `O_DIRECT` would save CPU time, but does not make writes faster under load.
     package var logStepBytes = 1 << 20
     /// The cache of records that were written or read last, in bytes; zero keeps none.
     package var recordCacheBytes = 24 << 20
     /// The same for records that are too long for it, which stay only while they are read.
     package var largeCacheBytes = 0
     /// Tables are split at this size.
+    ///
+    /// Fewer files are open than with LevelDB's default of 2 MiB.
     package var tableBytes = 8 << 20
     /// Data blocks are read and checked as a whole.
     package var blockBytes = 2 << 10
@@ -54,6 +61,8 @@ package struct LevelDBOptions: Sendable {
     /// A file that may be removed when the disk is full; empty for none.
     package var spareFile = ""
     /// Whether blocks are compressed with Snappy.
+    ///
+    /// Snappy makes no clear difference in speed, and values are often compressed already.
     package var isCompressed = false
     /// The Bloom filter; a store opened with another choice stays readable, older tables just go without.
     package var filter = FilterChoice.own(bitsPerKey: 10)

@@ -4,7 +4,9 @@
 /// faster than the writer could sync them one by one, a commit begins `restFactor` times as long after the one before
 /// it as commits take, or as soon as `enough` writes wait, and gathers what comes meanwhile. Whoever writes alone, or
 /// next to alone, never waits: its next write comes after the answer to this one, and nothing would be gathered.
-/// docs/internals/storage.md has the reasons. Pure; confined to its owner.
+/// Pure; confined to its owner.
+///
+/// Fewer syncs also help on a host that suspends a virtual machine when its CPU and disk usage exceed its share.
 struct CommitPace {
     /// A commit never waits for longer than this after the one before it began, in nanoseconds.
     static let restMax: Int64 = 1_000_000

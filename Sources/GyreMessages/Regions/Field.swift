@@ -3,7 +3,10 @@ package import GyreCausality
 package import GyreRing
 package import NIOCore
 
-/// A part of a message or document about regions and feeds; docs/internals/regions.md has the bytes.
+/// A part of a message or document about regions and feeds.
+///
+/// Numbers and flags are varints, node IDs have 8 bytes, and texts and bytes follow their length. An array follows its
+/// count, and an optional value follows a flag.
 package protocol Field {
     /// Appends one byte at least.
     func encode(into writer: inout ByteWriter)

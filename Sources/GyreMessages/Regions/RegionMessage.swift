@@ -1,6 +1,10 @@
 package import GyreBase
 
 /// What nodes say about regions and the change feed (docs/internals/regions.md); since `FormatVersion.regions`.
+///
+/// A message is a frame of kind 0x3F: a varint with its number, followed by its fields as `Field` encodes them. A link
+/// begins with a handshake in role 3, and also carries the frames for exchanges, tombstones, buckets, access control
+/// and published messages.
 package enum RegionMessage: Field, Hashable, Sendable {
     /// The first message of each end.
     case hello(LinkHello)

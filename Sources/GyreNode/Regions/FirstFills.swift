@@ -2,6 +2,8 @@ import GyreBase
 import GyreMessages
 
 /// The first fills of the local region, one for each link. A link without an entry counts as filled.
+///
+/// The stages are not part of the table of regions, which is sent to other regions before their format is known.
 struct FirstFills {
     /// Sorted by source.
     private(set) var entries: [FirstFill] = []

@@ -1,7 +1,7 @@
 import GyreBase
 
 /// Peers that let requests wait and say nothing at all meanwhile. They may have lost the network, long before anybody takes them for dead, so
-/// requests go past them (docs/internals/hinted-handoff.md). One that is merely slow answers probes, and is waited for.
+/// requests go past them (docs/internals/membership.md). One that is merely slow answers probes, and is waited for.
 struct QuietPeers {
     /// How often a request that waits looks whether its peers say anything.
     static let patience = TimeSpan.milliseconds(250)

@@ -5,7 +5,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// The document that keeps a `UsageTable` over a clean stop, frozen (docs/internals/usage.md).
+/// The document that keeps a `UsageTable` over a clean stop, frozen (docs/internals/storage-format.md).
 ///
 /// It names the root of each partition's hash tree, and is true of those partitions alone whose root is still the same at the next start.
 /// So it does not matter which program changed the store in between.

@@ -1,7 +1,10 @@
 import GyreBase
 import NIOCore
 
-/// Reads long commands in steps while short ones come (docs/internals/storage.md says why). Confined to the shell's loop.
+/// Reads long commands in steps while short ones come. Confined to the shell's loop.
+///
+/// Otherwise, 32 clients that start long commands together would block the event loop for 30 ms per iteration. The
+/// native protocol is not throttled, because small requests follow large ones on the same connection.
 final class LongCommands {
     /// So much of a command is read at once, and then so much of all of them together in each step.
     static let stepBytes = 256 << 10
