@@ -17,3 +17,10 @@ package struct ClockReading: Hashable, Sendable {
         self.ageMilliseconds = ageMilliseconds
     }
 }
+
+/// A round trip that distinguishes a clock that has gone back from a report that was delayed.
+package enum ClockProbe: Hashable, Sendable {
+    case question
+    /// The sender's wall clock, and its readings of the other members' clocks.
+    case answer(wall: WallTime, others: [ClockReading])
+}

@@ -79,6 +79,8 @@ package enum PeerMessage: Hashable, Sendable {
     /// What the sender's clocks show: the first message of a connection, and again from time to time.
     /// `others` are the clocks of other members, since `FormatVersion.safeguards`.
     case clocks(wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [])
+    /// A request for the receiver's clocks, or its answer. Requires `FormatVersion.openPromises`.
+    indirect case clockProbe(tag: UInt64, ClockProbe)
     /// About collecting what is left of deleted objects.
     indirect case tombstones(TombstoneMessage)
     /// About regions and the change feed.

@@ -265,6 +265,7 @@ package struct Node: ~Copyable {
             self.onTick(random: &random)
         case .welcomed(let address, let welcome): self.onWelcome(welcome, at: address)
         case .seedsResolved(let addresses): self.membership.addSeeds(addresses, at: self.now.instant)
+        case .peerAccepted(let node): self.clocks.handshakes[node] = self.now.instant
         case .peerUp(let node, let address): self.onPeerUp(node, address, random: &random)
         case .peerRefused(let address):
             self.withMembership { membership, _, _ in membership.onRefused(by: address) }
@@ -350,6 +351,7 @@ package struct Node: ~Copyable {
         case .cut(let attempt, let message): self.onCut(from: node, attempt, message)
         case .clocks(let wall, let hybrid, let others):
             self.onClocks(of: node, wall: wall, hybrid: hybrid, others: others)
+        case .clockProbe(let tag, let probe): self.onClockProbe(from: node, tag, probe)
         case .tombstones(let message): self.onTombstones(from: node, message)
         case .membership(let message):
             if self.isBanned { self.noteWitness(node, message) }

@@ -40,6 +40,8 @@ package enum NodeInput: Sendable {
     case seedsResolved([PeerAddress])
     /// A connection to a peer was opened and its handshake accepted.
     case peerUp(NodeID, PeerAddress)
+    /// A peer has dialed this node, which is about to answer the handshake.
+    case peerAccepted(NodeID)
     /// Whoever was dialled there belongs to another cluster, or divides the ring otherwise.
     case peerRefused(PeerAddress)
     /// The connection to a peer was lost.

@@ -82,9 +82,53 @@ import Testing
             let now = clock.read(self.now(0, after: 20))
             clock.hear(
                 of: self.node(number), wall: WallTime(milliseconds: self.now(10, after: 20).wall.milliseconds - 700),
-                hybrid: .zero, at: now)
+                hybrid: .zero, delay: .unknown, at: now)
         }
         #expect(clock.ownDifference == -9_999)
+    }
+
+    /// The reading of a peer's clock, in milliseconds ahead of the true time.
+    private func reading(of number: Int, in clock: ClusterClock) -> Int64? {
+        let now = self.now(0)
+        let reading = clock.readings(onlyDisconnected: false, at: now).first { $0.node == self.node(number) }
+        return reading.map { Int64($0.wall.milliseconds) - Int64(now.wall.milliseconds) }
+    }
+
+    /// The seconds by which two reports are off, their delay, the resulting reading, and whether a probe is needed.
+    @Test(
+        arguments: [
+            (3, .unknown, 3_000, false), (-3, .unknown, -2, true), (-3, .unmeasurable, -3_000, false),
+            (-3, .atMost(.milliseconds(10)), -2_990, false), (-3, .atMost(.seconds(1)), -2_000, true),
+            (-3, .atMost(.seconds(4)), 0, true),
+        ] as [(Int64, ClusterClock.Delay, Int64, Bool)])
+    func onlyARoundTripSetsAReadingBack(off: Int64, delay: ClusterClock.Delay, reading: Int64, needsProbe: Bool) {
+        // A first reading starts from the local clock.
+        for var clock in [self.clock([0, 0]), self.clock([0])] {
+            clock.setVoters((0..<2).map(self.node))
+            for _ in 0..<2 {
+                let result = clock.hear(
+                    of: self.node(1), wall: self.now(off).wall, hybrid: .zero, delay: delay, at: self.now(0))
+                #expect(result.needsProbe == needsProbe)
+            }
+            #expect(self.reading(of: 1, in: clock) == reading)
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func onlyARoundTripSetsARelayedReadingBack(isKnown: Bool) {
+        var clock = self.clock(isKnown ? [0, 0, 0] : [0, 0])
+        clock.setVoters((0..<3).map(self.node))
+        let now = self.now(0, after: 60)
+        let other = ClockReading(node: self.node(2), wall: self.now(-3, after: 60).wall, ageMilliseconds: 0)
+        let steps: [(delay: ClusterClock.Delay, reading: Int64?)] = [
+            (.unknown, isKnown ? 0 : nil), (.atMost(.seconds(1)), -2_000), (.atMost(.zero), -3_000),
+        ]
+        for step in steps {
+            let result = clock.hear(
+                of: self.node(1), wall: now.wall, hybrid: .zero, others: [other], delay: step.delay, at: now)
+            #expect(self.reading(of: 2, in: clock) == step.reading)
+            #expect(result.needsProbe == (step.reading != -3_000))
+        }
     }
 
     @Test func whoeverIsNoMemberAnyMoreIsForgotten() {

@@ -20,6 +20,9 @@ extension Node {
         let others = self.clocks.cluster.readings(onlyDisconnected: false, at: self.now)
         self.send(node, .clocks(wall: wall, hybrid: hybrid, others: others))
         self.shareBallotCounter(with: node)
+        if self.clocks.handshakes[node] == nil { self.clocks.handshakes[node] = self.now.instant }
+        // The peer's report can arrive before there is a connection over which to probe it.
+        if self.clocks.probes[node] != nil { self.probeClock(of: node) }
     }
 
     /// A new peer has said something: its clocks, or, where it speaks an older version of the protocol, anything else.
@@ -31,9 +34,40 @@ extension Node {
 
     /// A peer has said what its clocks show.
     mutating func onClocks(of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading]) {
-        let jump = self.clocks.cluster.hear(of: node, wall: wall, hybrid: hybrid, others: others, at: self.now)
+        let format = self.membership.record(of: node)?.format ?? .unversioned
+        var delay: ClusterClock.Delay = format >= .openPromises ? .unknown : .unmeasurable
+        if !self.clocks.cluster.hasReading(of: node) {
+            delay = .atMost(self.now.instant.since(self.clocks.handshakes[node] ?? self.now.instant))
+        }
+        let result = self.clocks.cluster.hear(
+            of: node, wall: wall, hybrid: hybrid, others: others, delay: delay, at: self.now)
+        if result.needsProbe { self.probeClock(of: node) }
         // If the peer's machine was suspended, all its readings of other clocks are behind until they are renewed.
-        if jump >= ClusterClock.differenceMax, self.rotatesClocks { self.sendClocks(to: [node]) }
+        if result.jump >= ClusterClock.differenceMax, self.rotatesClocks { self.sendClocks(to: [node]) }
+    }
+
+    /// Asks a peer for its clocks. If the probe is lost or its answer is slow, the peer's next report causes another.
+    private mutating func probeClock(of node: NodeID) {
+        if self.clocks.probes[node] == nil { self.clocks.probes[node] = self.now.instant }
+        self.send(node, .clockProbe(tag: UInt64(clamping: self.now.instant.nanoseconds), .question))
+    }
+
+    /// Answers a probe, or applies an answer. The tag is the instant at which the question was sent.
+    mutating func onClockProbe(from node: NodeID, _ tag: UInt64, _ probe: ClockProbe) {
+        switch probe {
+        case .question:
+            let wall = self.clocks.cluster.told(at: self.now).wall
+            let others = self.clocks.cluster.readings(onlyDisconnected: false, at: self.now)
+            self.send(node, .clockProbe(tag: tag, .answer(wall: wall, others: others)))
+        case .answer(let wall, let others):
+            let sentAt = Instant(nanoseconds: Int64(clamping: tag))
+            guard let first = self.clocks.probes[node], first <= sentAt, sentAt <= self.now.instant else { return }
+            let result = self.clocks.cluster.hear(
+                of: node, wall: wall, hybrid: .zero, others: others, delay: .atMost(self.now.instant.since(sentAt)),
+                at: self.now)
+            // After a slow round trip, the answer to a later probe may be more precise.
+            self.clocks.probes[node] = result.needsProbe ? sentAt : nil
+        }
     }
 
     /// Renews the readings of peers that were cut off or paused. The last report that they got may have waited in a
@@ -77,6 +111,10 @@ extension Node {
         if isFirst { return }
         let members = Set(self.membership.members.filter { $0.state != .removed }.map(\.node))
         self.clocks.cluster.forget { !members.contains($0) }
+        let connected = Set(self.peers.connected)
+        let isKnown = { (node: NodeID) in members.contains(node) || connected.contains(node) }
+        self.clocks.handshakes = self.clocks.handshakes.filter { isKnown($0.key) }
+        self.clocks.probes = self.clocks.probes.filter { isKnown($0.key) }
         for difference in self.clocks.cluster.newDifferences() {
             let name = self.membership.record(of: difference.node)?.name ?? ""
             self.event(.clock(difference.node, name: name, aheadMilliseconds: difference.milliseconds))

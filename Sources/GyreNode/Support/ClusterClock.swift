@@ -20,6 +20,16 @@ package struct ClusterClock: Sendable {
         case disputed(milliseconds: Int64)
     }
 
+    /// How long a report took to arrive. A delayed report looks like a clock that is behind.
+    package enum Delay: Hashable, Sendable {
+        /// The report answers a probe or a handshake that was sent this long ago.
+        case atMost(TimeSpan)
+        /// The report was not requested.
+        case unknown
+        /// The report was not requested, and its sender runs a version that does not answer probes.
+        case unmeasurable
+    }
+
     /// What is known of one machine's wall clock.
     private struct Reading {
         let node: NodeID
@@ -32,7 +42,7 @@ package struct ClusterClock: Sendable {
         var isConnected = true
         /// Whether it differs from the others by so much that the operator was told.
         var isOff = false
-        /// Whether the last report put the clock back by a second or more. A report that was delayed looks the same.
+        /// Whether a report with an unmeasurable delay has just set the reading back by a second or more.
         var isInDoubt = false
     }
 
@@ -54,6 +64,8 @@ package struct ClusterClock: Sendable {
     package static let differenceMax: Int64 = 1_000
     /// This node's clock was set when it is off by this much at once; a clock that is only read seems to jump by a millisecond.
     private static let jumpLeast: Int64 = 20
+    /// A report that is further behind its reading causes a probe, in milliseconds.
+    private static let lagMax: Int64 = 100
 
     /// Clocks that are at most this far apart agree, in milliseconds. It is twice the interval between reports, so that a node
     /// which was paused does not mistake a report that waited in its socket for a wrong clock.
@@ -154,44 +166,66 @@ package struct ClusterClock: Sendable {
             }
     }
 
-    /// A peer has said what its wall clock shows, the latest date it knows, and what it knows of `others`.
-    /// Returns how many milliseconds its clock has moved forward since its last report.
+    func hasReading(of node: NodeID) -> Bool { self.readings.contains { $0.node == node } }
+
+    /// Applies a peer's report of its wall clock, the latest date that it knows, and its readings of `others`.
+    /// Returns how many milliseconds its clock has moved forward, and whether the peer should be probed.
     @discardableResult
     package mutating func hear(
-        of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [], at now: Now
-    ) -> Int64 {
-        var jump: Int64 = 0
-        let origin = Self.origin(of: wall, at: now)
-        if let index = self.readings.firstIndex(where: { $0.node == node }) {
-            guard index > 0 else { return 0 }
-            let known = self.readings[index].origin
-            jump = origin - known
-            self.readings[index].isInDoubt = -jump >= Self.differenceMax
-            // What seems a little earlier was longer on its way. It counts for a millisecond, as clocks do not go quite alike.
-            self.readings[index].origin = (1..<Self.differenceMax).contains(known - origin) ? known - 1 : origin
-            self.readings[index].reportedAt = Self.uptime(at: now)
-            self.readings[index].isConnected = true
-        } else {
-            self.readings.append(Reading(node: node, origin: origin, reportedAt: Self.uptime(at: now)))
+        of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [],
+        delay: Delay = .atMost(.zero), at now: Now
+    ) -> (jump: Int64, needsProbe: Bool) {
+        let index = self.readings.firstIndex { $0.node == node } ?? self.readings.count
+        guard index > 0 else { return (0, false) }
+        let isFirst = index == self.readings.count
+        if isFirst { self.readings.append(Reading(node: node, origin: self.readings[0].origin)) }
+        let reported = Self.origin(of: wall, at: now)
+        let jump = isFirst ? 0 : reported - self.readings[index].origin
+        let origin = Self.adjusted(self.readings[index].origin, toward: reported, delay: delay)
+        var needsProbe = origin - reported > Self.lagMax
+        self.readings[index].origin = origin
+        self.readings[index].isInDoubt = delay == .unmeasurable && -jump >= Self.differenceMax
+        self.readings[index].isConnected = true
+        // A reading that awaits its probe must not be relayed as a recent one.
+        if !needsProbe || delay != .unknown { self.readings[index].reportedAt = Self.uptime(at: now) }
+        for other in others where self.voters.contains(other.node) {
+            if self.adopt(other, delay: delay, at: now) { needsProbe = true }
         }
-        for other in others where self.voters.contains(other.node) { self.adopt(other, at: now) }
         self.settle()
         self.observe(hybrid, at: now)
-        return jump
+        return (jump, needsProbe)
+    }
+
+    /// The origin of a reading after a report. Any report can raise it, but only a round trip lowers it by more than the
+    /// millisecond that allows for drift.
+    private static func adjusted(_ known: Int64, toward reported: Int64, delay: Delay) -> Int64 {
+        switch delay {
+        case .atMost(let span): max(reported, min(known, reported + span.wholeMilliseconds))
+        case .unmeasurable where known - reported >= Self.differenceMax: reported
+        case .unknown, .unmeasurable: max(reported, known - 1)
+        }
     }
 
     /// Takes over a reading that a peer has passed on, unless this node has one that is about as recent. Without that margin,
     /// two nodes would pass one reading back and forth, and it would fall behind by the network latency each time.
-    private mutating func adopt(_ other: ClockReading, at now: Now) {
-        let origin = Self.origin(of: other.wall, at: now)
-        let reportedAt = Self.uptime(at: now) - Int64(min(other.ageMilliseconds, HybridTime.millisecondsMax))
-        guard let index = self.readings.firstIndex(where: { $0.node == other.node }) else {
+    /// Returns whether that peer should be probed.
+    private mutating func adopt(_ other: ClockReading, delay: Delay, at now: Now) -> Bool {
+        var reportedAt = Self.uptime(at: now) - Int64(min(other.ageMilliseconds, HybridTime.millisecondsMax))
+        let index = self.readings.firstIndex { $0.node == other.node }
+        if let index, index == 0 || reportedAt <= self.readings[index].reportedAt + Self.tolerance { return false }
+        let reported = Self.origin(of: other.wall, at: now)
+        let origin = Self.adjusted(self.readings[index ?? 0].origin, toward: reported, delay: delay)
+        let needsProbe = origin - reported > Self.lagMax
+        if needsProbe, delay == .unknown { return true }
+        // An imprecise reading is stored as an older one, so that the answer to the next probe can replace it.
+        if needsProbe { reportedAt -= 2 * Self.tolerance + origin - reported }
+        if let index {
+            self.readings[index].origin = origin
+            self.readings[index].reportedAt = reportedAt
+        } else {
             self.readings.append(Reading(node: other.node, origin: origin, reportedAt: reportedAt, isConnected: false))
-            return
         }
-        guard index > 0, reportedAt > self.readings[index].reportedAt + Self.tolerance else { return }
-        self.readings[index].origin = origin
-        self.readings[index].reportedAt = reportedAt
+        return needsProbe
     }
 
     /// The connection to a peer was lost. Its reading still counts toward a majority.

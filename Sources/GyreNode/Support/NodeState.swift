@@ -31,6 +31,10 @@ struct Clocks {
     /// In a large cluster, which peers get the next report, and when.
     var rotation: Rotation?
     var rotateAt = Instant.start
+    /// When the handshake with each peer took place. A peer reads the clock for its first report after that.
+    var handshakes: [NodeID: Instant] = [:]
+    /// For each peer whose clock is being probed, when the first unanswered probe was sent.
+    var probes: [NodeID: Instant] = [:]
     var watch: ClockWatch
     var lastTick = Instant.start
     /// Until then, requests that depend on the time wait for the clocks of peers.

@@ -30,6 +30,7 @@ extension Node {
         self.peers.unheard.removeAll { $0 == node }
         self.peers.watch.remove(node)
         self.clocks.cluster.disconnect(node)
+        self.clocks.handshakes[node] = nil
         self.ringChange.witnesses[node] = nil
         self.ringChange.versions[node] = nil
         self.withMembership { membership, now, out in

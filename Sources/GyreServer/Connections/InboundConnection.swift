@@ -432,6 +432,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             }
             self.shell.peerClaims[self.id] = (node, address)
             self.phase = .peer(node)
+            self.shell.deliver(.peerAccepted(node))
             self.shell.dialBack(node, address)
         case .region:
             if let reason = self.shell.objection(toRegion: hello, self.security) { return self.refuseHandshake(reason) }

@@ -73,7 +73,7 @@ enum PeerKind: Int, CaseIterable {
     /// What `message` is about.
     static func of(_ message: PeerMessage) -> PeerKind {
         switch message {
-        case .membership, .buckets, .access, .clocks: .gossip
+        case .membership, .buckets, .access, .clocks, .clockProbe: .gossip
         case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .lock, .fetchTail,
             .behind, .transaction:
             .data

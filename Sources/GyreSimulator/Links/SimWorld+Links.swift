@@ -38,6 +38,7 @@ extension SimWorld {
             self.handedOn[[index, target]] = bytes
         }
         if case .clocks = message { return self.sendClocks(bytes, from: index, to: target, connection) }
+        if case .clockProbe = message { return self.sendClocks(bytes, from: index, to: target, connection) }
         if case .tombstones = message { return self.sendInOrder(bytes, from: index, to: target, connection) }
         self.links.send(from: index, to: target, at: self.queue.now, arrivals: &self.arrivals)
         self.withhold(message, from: index, to: target)

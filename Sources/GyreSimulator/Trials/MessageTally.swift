@@ -34,7 +34,7 @@ struct MessageTally: Sendable {
             case .published: self = .publish
             case .tombstones: self = .tombstones
             case .membership, .ring: self = .membership
-            case .clocks: self = .clocks
+            case .clocks, .clockProbe: self = .clocks
             case .exchange, .exchanged, .repair: self = .antiEntropy
             case .buckets, .strictness, .access, .region, .inspect, .inspected, .cut: self = .administration
             case .traced(_, let question): self.init(question)

@@ -23,3 +23,29 @@ extension ClockReading {
         return readings
     }
 }
+
+/// ```text
+/// question  u8 0
+/// answer    u8 1, u64 wall clock in milliseconds, clock readings until the end of the frame
+/// ```
+extension ClockProbe {
+    func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+        switch self {
+        case .question:
+            buffer.writeFlag(false)
+        case .answer(let wall, let others):
+            buffer.writeFlag(true)
+            buffer.writeInteger(wall.milliseconds)
+            try ClockReading.encode(others, into: &buffer)
+        }
+    }
+
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        if try buffer.readFlag() {
+            let wall = WallTime(milliseconds: try buffer.readFixed())
+            self = .answer(wall: wall, others: try ClockReading.list(decoding: &buffer))
+        } else {
+            self = .question
+        }
+    }
+}

@@ -80,6 +80,7 @@ extension PeerMessage {
         case .lock: .lock
         case .transaction: .transaction
         case .clocks: .clocks
+        case .clockProbe: .clockProbe
         case .region: .region
         case .tombstones: .tombstones
         case .access: .access
@@ -153,6 +154,7 @@ extension PeerMessage {
             buffer.writeInteger(wall.milliseconds)
             buffer.writeInteger(hybrid.rawValue)
             try ClockReading.encode(others, into: &buffer)
+        case .clockProbe(_, let probe): try probe.encode(into: &buffer)
         case .traced(let trace, let message): try Self.encode(message, trace, into: &buffer)
         }
     }
@@ -163,7 +165,7 @@ extension PeerMessage {
             .behind(let tag, _), .fetched(let tag, _), .forward(let tag, _, _), .forwarded(let tag, _),
             .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
-            .listed(let tag, _), .cut(let tag, _):
+            .listed(let tag, _), .cut(let tag, _), .clockProbe(let tag, _):
             tag
         case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced,
             .transaction, .region, .strictness:
@@ -259,6 +261,7 @@ extension PeerMessage {
         case .list: return .list(tag: tag, try ListQuestion(decoding: &buffer))
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
         case .cut: return .cut(attempt: tag, try CutMessage(decoding: &buffer))
+        case .clockProbe: return .clockProbe(tag: tag, try ClockProbe(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .restoreRequest, .membership, .repair, .buckets,
             .ring, .traced,
             .lock, .clocks, .tombstones, .access, .published, .transaction, .region, .strictness:

@@ -16,6 +16,7 @@ extension PeerMessage {
         case .lock where format < .locks, .clocks where format < .locks: return nil
         case .clocks(let wall, let hybrid, _) where format < .safeguards:
             return .clocks(wall: wall, hybrid: hybrid)
+        case .clockProbe where format < .openPromises: return nil
         case .cut where format < .backupCuts: return nil
         case .forward(_, _, let request) where format < .backupCuts && request.isCut: return nil
         case .repair(.missed) where format < .safeguards: return nil

@@ -72,6 +72,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case strictness = 0x40
     /// `PeerMessage.cut`; only where the handshake agreed on protocol version 24.
     case cut = 0x41
+    /// `PeerMessage.clockProbe`; only where the handshake agreed on protocol version 26.
+    case clockProbe = 0x42
 
     /// Whether the frame belongs to the handshake, and to nothing after it.
     package var isHandshake: Bool { self == .hello || self == .helloReply }
