@@ -45,6 +45,10 @@ package struct HistoryCommand: Hashable, Sendable {
         /// The value that a client read after `WATCH`, or nil if the key did not exist. The whole operation can take
         /// effect only while the key has this value. The result is OK.
         case require(HistoryValue?)
+        /// `EXISTS` replies with 0 or 1.
+        case exists
+        /// The end of a TTL, which removes the key if it still has this value. The result is OK.
+        case expire(String)
     }
 
     package let key: String
@@ -70,6 +74,8 @@ extension HistoryCommand: CustomStringConvertible {
         case .decrementIfPositive: "DECR \(self.key) if positive"
         case .push(let element): "RPUSH \(self.key) \(element)"
         case .pop: "LPOP \(self.key)"
+        case .exists: "EXISTS \(self.key)"
+        case .expire(let text): "expire \(self.key) if \(text)"
         case .range: "LRANGE \(self.key) 0 -1"
         case .require(let value): "WATCH \(self.key) = \(value?.description ?? "nil")"
         }

@@ -10,8 +10,16 @@ package struct HistoryOperation: Equatable, Sendable {
         /// The operation may take effect at any time after `began`, or never.
         ///
         /// If it is fenced, it does not take effect after a completed operation that began after `ended` and wrote one
-        /// of the keys that this operation may write.
+        /// of the keys that this operation may write. `noOpFence` extends this to writes that changed nothing.
         case unknown(isFenced: Bool)
+    }
+
+    /// The nodes through which a write that changes nothing, such as a `DEL` that returns 0, fences an operation.
+    package enum NoOpFence: Hashable, Sendable {
+        case noNode
+        /// A plain `SET` leaves no promise, so only the node that received it knows that it has failed.
+        case node(Int)
+        case anyNode
     }
 
     /// Identifies the client and its node in a counterexample. It does not affect the verdict.
@@ -23,6 +31,10 @@ package struct HistoryOperation: Equatable, Sendable {
     /// only if it ended strictly before the other began.
     package var ended: Instant
     package var outcome: Outcome
+    /// Identifies the process that received the request, for `NoOpFence.node`.
+    package var node: Int?
+    /// Applies only if the outcome is unknown and fenced.
+    package var noOpFence = NoOpFence.anyNode
 
     package init(client: String, commands: [HistoryCommand], began: Instant, ended: Instant, outcome: Outcome) {
         precondition(began <= ended, "an operation cannot end before it begins")
@@ -63,7 +75,16 @@ package struct HistoryOperation: Equatable, Sendable {
         guard self.outcome == .unknown(isFenced: true), write.results != nil, self.ended < write.began else {
             return false
         }
-        return write.writtenKeys.contains(where: self.writtenKeys.contains)
+        return write.fencedKeys(under: self.noOpFence).contains(where: self.writtenKeys.contains)
+    }
+
+    /// The keys on which this completed operation fences the earlier operations that have the given `noOpFence`.
+    func fencedKeys(under rule: NoOpFence) -> [String] {
+        let includesNoOps = rule == .anyNode || rule == self.node.map(NoOpFence.node)
+        return zip(self.commands, self.results ?? []).compactMap { command, result in
+            let fences = command.action.isAcknowledgedWrite(result) && (includesNoOps || command.action.wrote(result))
+            return fences ? command.key : nil
+        }
     }
 }
 

@@ -88,8 +88,9 @@ struct OrderSearch {
             guard !prefix.position.ahead.contains(index) else { continue }
             self.stepCount += 1
             guard let successor = self.appending(completed: index, to: prefix) else { continue }
-            if self.plan.completed[index].writtenKeys.isEmpty {
+            if self.plan.completed[index].writtenKeys.isEmpty, successor.spent == prefix.spent {
                 // A read that is valid now can be moved here in any valid order, so no alternative needs to be tried.
+                // The same holds for a write that changes nothing and fences no further operation.
                 self.visit(successor)
                 return
             }

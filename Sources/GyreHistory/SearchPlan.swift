@@ -20,7 +20,8 @@ struct SearchPlan {
         var fences = BitSet()
     }
 
-    /// Unknown operations with equal commands. Of those that are available, the search needs to try only the first.
+    /// Unknown operations with equal commands and the same `noOpFence`. Of those that are available, the search needs to
+    /// try only the first.
     struct UnknownClass {
         let steps: [Step]
         /// Ordered so that a member is fenced no later than the members after it.
@@ -54,12 +55,12 @@ struct SearchPlan {
 
         let fenced = operations.filter { $0.outcome == .unknown(isFenced: true) }
         let unfenced = operations.filter { $0.outcome == .unknown(isFenced: false) }
-        var classIndexes: [[Step]: Int] = [:]
+        var classIndexes: [HistoryOperation.NoOpFence: [[Step]: Int]] = [:]
         for (number, operation) in (fenced + unfenced).enumerated() {
             let classSteps = steps(operation)
-            let index = classIndexes[classSteps] ?? self.unknownClasses.count
+            let index = classIndexes[operation.noOpFence]?[classSteps] ?? self.unknownClasses.count
             if index == self.unknownClasses.count {
-                classIndexes[classSteps] = index
+                classIndexes[operation.noOpFence, default: [:]][classSteps] = index
                 self.unknownClasses.append(UnknownClass(steps: classSteps))
             }
             self.unknownClasses[index].members.append((number, operation.began))
@@ -89,15 +90,19 @@ struct SearchPlan {
 
     /// `fenced` is in the order in which the operations ended, and an index into it is the operation's number.
     private mutating func findFences(of fenced: [HistoryOperation], startOrder: [Int]) {
-        var endedByKey: [String: BitSet] = [:]
+        var ended: [HistoryOperation.NoOpFence: [String: BitSet]] = [:]
         var number = 0
         for index in startOrder {
             while number < fenced.count, fenced[number].ended < self.completed[index].operation.began {
-                for key in fenced[number].writtenKeys { endedByKey[key, default: BitSet()].insert(number) }
+                for key in fenced[number].writtenKeys {
+                    ended[fenced[number].noOpFence, default: [:]][key, default: BitSet()].insert(number)
+                }
                 number += 1
             }
-            for key in self.completed[index].writtenKeys {
-                if let ended = endedByKey[key] { self.completed[index].fences.formUnion(ended) }
+            for (rule, endedByKey) in ended {
+                for key in self.completed[index].operation.fencedKeys(under: rule) {
+                    if let numbers = endedByKey[key] { self.completed[index].fences.formUnion(numbers) }
+                }
             }
         }
     }

@@ -45,15 +45,20 @@ extension HistoryCommand.Action {
             return Self.elements(value).map(HistoryResult.list) ?? .error
         case .require(let expected):
             return value == expected ? .ok : nil
+        case .exists:
+            return .integer(value == nil ? 0 : 1)
+        case .expire(let text):
+            if value == .string(text) { value = nil }
+            return .ok
         }
     }
 
     /// Whether the command writes its key for some value of the key.
     var mayWrite: Bool {
         switch self {
-        case .get, .range, .require: false
+        case .get, .range, .require, .exists: false
         case .set, .setIfAbsent, .setIfPresent, .delete, .discard, .getDelete, .increment, .decrementIfPositive, .push,
-            .pop:
+            .pop, .expire:
             true
         }
     }
@@ -64,6 +69,16 @@ extension HistoryCommand.Action {
         return self.mayWrite && result != .null && result != .error
     }
 
+    /// Whether `result` acknowledges a client's write command, even one that found nothing to change.
+    func isAcknowledgedWrite(_ result: HistoryResult) -> Bool {
+        switch self {
+        case .expire: false
+        // The script calls a write command only if the number is positive.
+        case .decrementIfPositive: self.wrote(result)
+        default: self.mayWrite && result != .error
+        }
+    }
+
     /// The value of the key after the command, if `result` determines it. The inner nil is a key that does not exist.
     func value(after result: HistoryResult) -> HistoryValue?? {
         switch (self, result) {
@@ -71,7 +86,7 @@ extension HistoryCommand.Action {
             (.setIfPresent(let text), .ok):
             .some(.string(text))
         case (.get, .null), (.setIfPresent, .null), (.delete, .integer), (.getDelete, .null), (.getDelete, .string),
-            (.pop, .null), (.discard, .ok):
+            (.pop, .null), (.discard, .ok), (.exists, .integer(0)):
             .some(nil)
         case (.increment, .integer(let number)), (.decrementIfPositive, .integer(let number)):
             .some(.string(String(number)))

@@ -13,7 +13,7 @@ struct UnobservedValues {
             for command in operation.commands {
                 switch command.action {
                 case .increment, .decrementIfPositive: self.arithmeticKeys.insert(command.key)
-                case .require(.string(let text)): self.observed.insert(text)
+                case .require(.string(let text)), .expire(let text): self.observed.insert(text)
                 case .require(.list(let elements)): self.observed.formUnion(elements)
                 default: break
                 }

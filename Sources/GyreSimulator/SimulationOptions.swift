@@ -319,6 +319,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case lastWriteKept
     /// A reader saw a write of a pipeline, and then found an earlier write of that pipeline.
     case pipelineOrdered
+    /// Keys with relative TTLs were acquired, and expired when they should.
+    case leasesChecked
     /// The journal of a large hash had dropped entries at the end, and had all acknowledged writes.
     case trimmed
     /// A backup claimed to be consistent, and was checked.
@@ -349,7 +351,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     /// The marks that only runs of the strict workload can meet.
     package static let ofStrictKeys: [CoverageMark] = [
         .strictRead, .strictWrite, .strictTransaction, .strictRefused, .strictFenced, .strictUnknown, .becameStrict,
-        .diskStalled, .leasesCutShort, .lastWriteKept, .pipelineOrdered, .trimmed,
+        .diskStalled, .leasesCutShort, .lastWriteKept, .pipelineOrdered, .leasesChecked, .trimmed,
     ]
 
     /// The marks that only runs of the family `addresses` can meet.

@@ -73,8 +73,20 @@ func unknown(_ began: Int64, _ ended: Int64, _ action: HistoryCommand.Action, is
         let read = completed(6, 7, .get, .string("a"))
         #expect(self.kinds([fenced, completed(4, 5, .set("b"), .ok), read]) == [.violation])
         #expect(self.kinds([fenced, completed(3, 5, .set("b"), .ok), read]) == [])
-        #expect(self.kinds([fenced, completed(4, 5, .delete, .integer(0)), read]) == [])
+        #expect(self.kinds([fenced, completed(4, 5, .get, .null), read]) == [])
         #expect(self.kinds([fenced, completed(4, 5, .set("b"), .ok, key: "other"), read]) == [])
+    }
+
+    @Test(
+        arguments: [(.anyNode, true), (.node(1), true), (.node(2), false), (.noNode, false)]
+            as [(HistoryOperation.NoOpFence, Bool)])
+    func writeThatChangesNothingFences(rule: HistoryOperation.NoOpFence, isViolation: Bool) {
+        var fenced = unknown(0, 3, .set("a"), isFenced: true)
+        fenced.noOpFence = rule
+        var delete = completed(4, 5, .delete, .integer(0))
+        delete.node = 1
+        let history = [fenced, delete, completed(6, 7, .get, .string("a"))]
+        #expect(self.kinds(history) == (isViolation ? [.violation] : []))
     }
 
     @Test func unknownDecrementDoesNotMakeTheStockNegative() {

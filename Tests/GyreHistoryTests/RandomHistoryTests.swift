@@ -14,6 +14,10 @@ import Testing
                 seed: seed)
             var history = generator.generate(count: 9)
             for _ in 0..<3 { Self.disturb(&history, using: &generator.random) }
+            for index in history.indices {
+                history[index].node = Int(generator.random.below(2))
+                history[index].noOpFence = [.anyNode, .anyNode, .node(0), .noNode][Int(generator.random.below(4))]
+            }
 
             let isCorrect = Self.hasOrder(history.filter { $0.outcome != .failed }, values: [:])
             let findings = HistoryChecker().check(history)
@@ -78,7 +82,9 @@ import Testing
         let noChange: [HistoryResult] = [.null, .error]
         return zip(write.commands, write.results ?? []).contains { command, result in
             let wrote = command.action == .delete ? result == .integer(1) : !noChange.contains(result)
-            return self.isWrite(command) && wrote
+            let isAcknowledged = result != .error && command.action != .decrementIfPositive
+            let knowsOfFailure = unknown.noOpFence == .anyNode || unknown.noOpFence == .node(write.node ?? -1)
+            return self.isWrite(command) && (wrote || isAcknowledged && knowsOfFailure)
                 && unknown.commands.contains { self.isWrite($0) && $0.key == command.key }
         }
     }

@@ -27,6 +27,7 @@ extension SimWorld {
         if !isStrictAtFirst { clients.history.restart(afterReads: clients.keys.count) }
         let pipelineOrder = PipelineOrder(self)
         clients.pipelineOrder = pipelineOrder
+        clients.leases = Leases(self)
         if self.plan.collectionLimits == LargeHash.limits { clients.largeHash = LargeHash(self) }
         // An injected bug is to be caught by the history.
         clients.usesBitmap = self.options.seed % 3 == 2 && self.options.plantedBug == nil
@@ -47,6 +48,7 @@ extension SimWorld {
         try self.readAll(clients, through: self.finalReaders)
         try self.checkHistory(clients)
         try pipelineOrder.check()
+        try clients.leases?.check()
         try clients.largeHash?.check(through: self.finalReaders)
         if clients.usesBitmap { try self.checkBitmap() }
         for key in clients.keys where key.kind == .mixedQuorums {

@@ -32,6 +32,8 @@ final class StrictClients {
     var pipelineOrder: PipelineOrder?
     /// Changes a large hash beside the clients, once the guarantee is in force.
     var largeHash: LargeHash?
+    /// Uses keys with short TTLs beside the clients, once the guarantee is in force.
+    var leases: Leases?
     /// Whether the clients also use the string of `BitmapHistory`.
     var usesBitmap = false
     /// Most requests go to one group for a while. This causes contention, and lets the other keys rest long enough for
@@ -47,7 +49,7 @@ final class StrictClients {
         self.world = world
         self.random = random
         self.groups = plan.groups
-        self.history = StrictHistory(clocksAgree: world.plan.hasTimelyBallots)
+        self.history = StrictHistory(clocksAgree: world.plan.hasTimelyBallots, format: world.plan.format)
         self.turns = Array(repeating: 0, count: plan.clientCount)
     }
 
@@ -70,6 +72,7 @@ final class StrictClients {
         guard self.world.isServing, self.turns[client] == turn else { return }
         self.pipelineOrder?.sendIfDue()
         self.largeHash?.sendIfDue()
+        self.leases?.sendIfDue()
         if self.usesBitmap { self.world.useBitmapIfDue() }
         self.turns[client] += 1
         let group = self.drawGroup()
@@ -279,7 +282,8 @@ final class StrictClients {
     // MARK: - Recording
 
     private func begin(_ commands: [HistoryCommand], as client: String, at host: SimRedisHost) -> Int {
-        let operation = self.history.begin(commands, by: client, at: self.now)
+        let process = self.world.nodes[host.index].process
+        let operation = self.history.begin(commands, by: client, through: process, at: self.now)
         self.pending.append(Pending(node: host.index, life: self.world.nodes[host.index].lives, operation: operation))
         self.world.trace?.onOperation(self.history.operations[operation], hasEnded: false)
         return operation

@@ -21,22 +21,32 @@ struct StrictHistory {
 
     /// Whether a plain `SET` that ended with `-UNKNOWN` must also lose to later writes.
     let clocksAgree: Bool
+    /// The oldest format that a node of the run has.
+    private let format: FormatVersion
     /// An operation counts as unknown from the moment it is sent, because its node may stop before it replies.
     private(set) var operations: [HistoryOperation] = []
     private var initialValues: [String: HistoryValue] = [:]
     /// The operations before this index ran while the guarantee was not in force.
     private var firstChecked = 0
 
-    init(clocksAgree: Bool) { self.clocksAgree = clocksAgree }
+    init(clocksAgree: Bool, format: FormatVersion) {
+        self.clocksAgree = clocksAgree
+        self.format = format
+    }
+
+    static func leavesOutcomeUnknown(_ error: Reply) -> Bool {
+        error.code == "UNKNOWN" || error.code == "TIMEOUT" || error.code == "CORRUPT"
+    }
 
     /// The operations that the guarantee covers.
     var checked: ArraySlice<HistoryOperation> { self.operations[self.firstChecked...] }
 
     /// Adds an operation that has just been sent, and returns its index.
-    mutating func begin(_ commands: [HistoryCommand], by client: String, at now: Instant) -> Int {
-        self.operations.append(
-            HistoryOperation(
-                client: client, commands: commands, began: now, ended: now, outcome: .unknown(isFenced: false)))
+    mutating func begin(_ commands: [HistoryCommand], by client: String, through process: Int, at now: Instant) -> Int {
+        var operation = HistoryOperation(
+            client: client, commands: commands, began: now, ended: now, outcome: .unknown(isFenced: false))
+        operation.node = process
+        self.operations.append(operation)
         return self.operations.count - 1
     }
 
@@ -63,10 +73,15 @@ struct StrictHistory {
     /// Records the error with which a whole operation has ended.
     mutating func fail(_ index: Int, with error: Reply, isLocked: Bool, at now: Instant) throws(Violation) {
         if error.isRefusal { return self.end(index, .failed, at: now) }
-        guard error.code == "UNKNOWN" || error.code == "TIMEOUT" || error.code == "CORRUPT" else {
+        guard Self.leavesOutcomeUnknown(error) else {
             throw Violation("INV 35", "\(self.operations[index]) received the unexpected reply \(error)")
         }
         let isFenced = error.code == "UNKNOWN" && (isLocked || self.clocksAgree)
+        if isFenced, self.format < .openPromises {
+            self.operations[index].noOpFence = .noNode
+        } else if isFenced, !isLocked, let node = self.operations[index].node {
+            self.operations[index].noOpFence = .node(node)
+        }
         self.end(index, .unknown(isFenced: isFenced), at: isLocked ? now : now.advanced(by: Self.clockErrorMax))
     }
 

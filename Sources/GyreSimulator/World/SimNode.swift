@@ -90,6 +90,9 @@ final class SimNode {
         }
     }
 
+    /// Identifies the current process among those of all machines.
+    var process: Int { Int(self.lives) << 16 | self.index }
+
     init(index: Int, network: Int, id: NodeID, disk: SimDisk, wallOffset: Int64, isSpare: Bool, random: SeededRandom) {
         self.index = index
         self.role = isSpare ? .spare : .member

@@ -24,7 +24,7 @@ final class MixedClient {
     private static let keyMicroseconds = 500_000
     private static let meanPauseMicroseconds: UInt64 = 15_000
     private static let replySeconds = 3
-    /// A native delete does not say whether it has written anything, so the checker cannot tell which writes it fences.
+    /// Only the Redis protocol distinguishes a write that has ended from one that may not have run yet.
     private static let unknown = Outcome.unknown(isFenced: false)
 
     private let name: String
@@ -67,7 +67,8 @@ final class MixedClient {
                     outcome: outcome))
             if case .completed = outcome { self.recorder.next(self.name) }
             let pause = self.random.below(2 * Self.meanPauseMicroseconds)
-            usleep(outcome == Self.unknown ? UInt32(Self.keyMicroseconds) : UInt32(pause))
+            let isUnknown = if case .unknown = outcome { true } else { false }
+            usleep(isUnknown ? UInt32(Self.keyMicroseconds) : UInt32(pause))
         }
     }
 
@@ -99,11 +100,8 @@ final class MixedClient {
         let request = StrictRequest([command], as: .command)
         let reply = link.call(request.words)[0]
         if let results = request.results(of: reply) { return .completed(results) }
-        switch reply.outcome {
-        case .refused: return .failed
-        case .unknown: return Self.unknown
-        case .done, nil: return self.recordUnexpected("\(reply)", to: command)
-        }
+        return RoamingClient.failure(in: reply, isLocked: request.isLocked)
+            ?? self.recordUnexpected("\(reply)", to: command)
     }
 
     // MARK: - HTTP

@@ -5,21 +5,33 @@ import Synchronization
 /// The operations of all roaming clients of a run. Safe from any thread.
 final class OperationLog: Sendable {
     private let operations = Mutex<[HistoryOperation]>([])
+    /// All nodes share one clock, so their times differ only by the error of their readings.
+    private let leases = Mutex(LeaseHistory(clockError: .milliseconds(150)))
     private let unexpectedReplies = Mutex<[String]>([])
 
     func record(_ operation: HistoryOperation) { self.operations.withLock { $0.append(operation) } }
 
+    func beginLease(_ request: LeaseRequest, by client: String, at now: Instant) -> Int {
+        self.leases.withLock { $0.begin(request, by: client, at: now) }
+    }
+
+    func endLease(_ index: Int, _ outcome: HistoryOperation.Outcome, at now: Instant) {
+        self.leases.withLock { $0.end(index, outcome, at: now) }
+    }
+
     /// Records a reply that neither Redis nor a fault explains.
     func recordUnexpected(_ description: String) { self.unexpectedReplies.withLock { $0.append(description) } }
 
+    private var history: [HistoryOperation] { self.operations.withLock { $0 } + self.leases.withLock { $0.operations } }
+
     /// One line for each operation, in the order in which they began.
     var text: String {
-        self.operations.withLock { $0 }.sorted { $0.began < $1.began }.map { "\($0)\n" }.joined()
+        self.history.sorted { $0.began < $1.began }.map { "\($0)\n" }.joined()
     }
 
     /// Prints a summary, and returns a description of everything that is wrong with the history.
     func check() -> [String] {
-        let operations = self.operations.withLock { $0 }
+        let operations = self.history
         let started = ContinuousClock.now
         let findings = HistoryChecker().check(operations)
         let completed = operations.filter { $0.results != nil }
@@ -34,7 +46,9 @@ final class OperationLog: Sendable {
         let unused = MixedClient.Interface.allCases.filter { interface in
             !completed.contains { $0.client.hasSuffix(interface.label) }
         }
-        return unused.map { "no operation \($0.label) succeeded" } + findings.map(\.description)
+        var problems = unused.map { "no operation \($0.label) succeeded" }
+        if self.leases.withLock({ $0.acquiredCount }) == 0 { problems.append("no lease was acquired") }
+        return problems + findings.map(\.description)
             + self.unexpectedReplies.withLock { $0 }
             + untested.map { "no operation on \($0) succeeded" }
     }

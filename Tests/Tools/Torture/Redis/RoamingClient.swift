@@ -9,6 +9,7 @@ final class RoamingClient {
     /// Longer than a node's own timeouts, and shorter than a long pause, so that requests are left behind at paused nodes.
     private static let replySeconds = 3
     private static let meanRequestsPerVisit: UInt64 = 25
+    private static let requestsPerLeaseRequest: UInt64 = 6
     private static let meanPauseMicroseconds: UInt64 = 40_000
 
     private let name: String
@@ -35,7 +36,7 @@ final class RoamingClient {
             if let victim { self.move(to: victim) }
             let request = StrictRequest.random(
                 writing: "\(self.name)-\(self.requestCount)", isBeforeFault: victim != nil, using: &self.random)
-            let isAnswered = self.perform(request)
+            let isAnswered = self.perform(request) && self.maybeUseLease()
             if isAnswered { self.recorder.next(self.name) }
             if !isAnswered || self.random.chance(1, in: Self.meanRequestsPerVisit) {
                 let distance = 1 + Int(self.random.below(UInt64(self.links.count - 1)))
@@ -65,6 +66,26 @@ final class RoamingClient {
         // Closing the connection discards a remaining watch.
         if !isAnswered { link.close() }
         return isAnswered
+    }
+
+    /// Sometimes sends a request on a key with a short TTL. Returns false after an error or a lost connection.
+    private func maybeUseLease() -> Bool {
+        guard self.random.chance(1, in: Self.requestsPerLeaseRequest) else { return true }
+        let log = self.recorder.operations
+        let request = LeaseRequest.random(id: "\(self.name)-\(self.requestCount)", at: self.now, using: &self.random)
+        let index = log.beginLease(request, by: self.label, at: self.now)
+        let reply = self.links[self.node].call([request.words])[0]
+        if let result = StrictRequest.result(reply) {
+            log.endLease(index, .completed([result]), at: self.now)
+            return true
+        }
+        if let failure = Self.failure(in: reply, isLocked: true) {
+            log.endLease(index, failure, at: self.now)
+        } else {
+            log.recordUnexpected("\(self.label): unexpected reply to \(request.words): \(reply)")
+        }
+        self.links[self.node].close()
+        return false
     }
 
     /// Watches and reads the key. Returns the condition under which the following transaction may take effect.
@@ -107,7 +128,7 @@ final class RoamingClient {
     }
 
     /// The outcome that an error stands for, or nil if no fault explains the reply.
-    private static func failure(in reply: Reply, isLocked: Bool) -> HistoryOperation.Outcome? {
+    static func failure(in reply: Reply, isLocked: Bool) -> HistoryOperation.Outcome? {
         // `EXEC` can report the failure of its commit in the replies of its commands.
         let error = reply.list.first { $0.outcome != .done } ?? reply
         switch error.outcome {

@@ -160,12 +160,13 @@ struct StrictRequest {
         case .push(let element): ["RPUSH", command.key, element]
         case .pop: ["LPOP", command.key]
         case .range: ["LRANGE", command.key, "0", "-1"]
+        case .exists, .expire: preconditionFailure("only leases use \(command)")
         case .discard: preconditionFailure("only the native protocol has a delete without a count")
         case .require: preconditionFailure("a requirement is sent as WATCH and GET before the transaction")
         }
     }
 
-    private static func result(_ reply: Reply) -> HistoryResult? {
+    static func result(_ reply: Reply) -> HistoryResult? {
         switch reply {
         case .null: return .null
         case .number(let number): return .integer(number)
