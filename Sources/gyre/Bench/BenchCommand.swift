@@ -28,8 +28,8 @@ struct BenchCommand: AsyncParsableCommand {
         discussion: """
             Sends gets and puts to the cluster, then prints the operations per second and the latency percentiles. By \
             default, 64 clients send 50% gets and 50% puts for 30 seconds. The benchmark overwrites the keys key0, \
-            key1, ... in the bucket 'bench', and leaves them there unless you use --clean. In any other bucket, it \
-            refuses to overwrite a value that it did not write. Press Ctrl-C to stop early \
+            key1, ... in the bucket 'bench', and leaves them there unless you use --clean. In any other bucket, and \
+            with --resp, it refuses to overwrite a value that it did not write. Press Ctrl-C to stop early \
             and print the results so far (exit code 130).
 
             Examples:

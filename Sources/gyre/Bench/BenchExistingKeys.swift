@@ -1,5 +1,7 @@
 import ArgumentParser
 import GyreClient
+import GyreMembership
+import GyreRedis
 import NIOCore
 
 /// Keeps a benchmark from overwriting or deleting the keys of an application.
@@ -8,16 +10,19 @@ extension BenchCommand {
     private static let readsAtOnce = 32
     /// How many leading bytes identify a value of the benchmark.
     private static let signatureBytes = 16
+    private static let signature = BenchSettings.value(bytes: Self.signatureBytes)
 
-    /// Fails if the run could replace a value that no benchmark has written. With `--resp`, the keys have their own prefix.
+    /// Fails if the run could replace a value that no benchmark has written.
     func protectExistingKeys(_ settings: BenchSettings, _ target: ClientTarget) async throws {
         let replacesValues = self.load || self.workload.readPercent < 100
-        guard replacesValues, !self.overwrite, self.resp.isEmpty, self.bucket != BenchSettings.ownBucket else { return }
+        guard replacesValues, !self.overwrite else { return }
         var options = ClientOptions()
         options.name = "gyre-bench"
         options.tls = target.tls
         options.login = target.login
         options.timeout = max(.seconds(5), self.cluster.timeout.duration)
+        for address in settings.resp { try await self.protectKeys(at: address, settings, options) }
+        guard settings.resp.isEmpty, self.bucket != BenchSettings.ownBucket else { return }
         let client = try GyreClient(nodes: target.nodes, options: options)
         let remedy = "omit --bucket, or add --overwrite to replace any existing keys"
         let foreignKey: String?
@@ -36,11 +41,6 @@ extension BenchCommand {
     }
 
     private func firstForeignKey(_ settings: BenchSettings, _ client: GyreClient) async throws(GyreError) -> String? {
-        let signature = BenchSettings.value(bytes: Self.signatureBytes).readableBytesView
-        func isOwn(_ sibling: Sibling) -> Bool {
-            let start = sibling.value.readableBytesView.prefix(Self.signatureBytes)
-            return start.isEmpty ? settings.valueBytes == 0 : signature.starts(with: start)
-        }
         let prefix = settings.keyPrefix
         var cursor: String?
         repeat {
@@ -51,12 +51,76 @@ extension BenchCommand {
                     bucket: self.bucket, keys: keys[start...].prefix(Self.readsAtOnce))
                 {
                     let found = try result.get()
-                    guard found.siblings.allSatisfy(isOwn) else { return key }
+                    guard found.siblings.allSatisfy({ self.isOwn($0.value) }) else { return key }
                 }
             }
             cursor = page.cursor
         } while cursor != nil
         return nil
+    }
+
+    /// Does the check on a Redis-protocol server, where no prefix is reserved for benchmarks.
+    private func protectKeys(at address: PeerAddress, _ settings: BenchSettings, _ options: ClientOptions) async throws
+    {
+        let foreignKey: String?
+        do { foreignKey = try await self.firstForeignKey(at: address, settings, options) } catch {
+            throw CommandFailure(
+                .unreachable,
+                "could not check for existing keys: \(error); check the address given with --resp, or add "
+                    + "--overwrite to replace any existing keys")
+        }
+        guard let foreignKey else { return }
+        throw CommandFailure(
+            .usage,
+            "\(foreignKey) at \(address) was not written by a benchmark, so nothing was changed; choose another "
+                + "prefix with --bucket, or add --overwrite to replace any existing keys")
+    }
+
+    private func firstForeignKey(
+        at address: PeerAddress, _ settings: BenchSettings, _ options: ClientOptions
+    ) async throws -> String? {
+        let server = SourceAddress(address, options: options)
+        let connection = try await Self.connect(to: address, options)
+        let prefix = settings.keyPrefix
+        let escaped = prefix.utf8.flatMap { #"*?[\"#.utf8.contains($0) ? [UInt8(ascii: "\\"), $0] : [$0] }
+        let pattern = ByteBuffer(bytes: escaped + [UInt8(ascii: "*")])
+        let range = SourceConnection.words("0 \(Self.signatureBytes - 1)")
+        var cursor = "0"
+        repeat {
+            let scan = SourceConnection.words("SCAN \(cursor) COUNT \(BatchLimit.keys) MATCH") + [pattern]
+            let reply = try await connection.exchange([scan])[0]
+            guard case .array(let page) = reply, page.count == 2, case .bulk(let next) = page[0], case .array = page[1]
+            else { throw SourceConnection.refusal(of: "SCAN", reply, by: server) }
+            let keys = page[1].strings.filter { self.mayWrite(String(buffer: $0), prefix: prefix) }
+            let starts = try await connection.exchange(keys.map { [ByteBuffer(string: "GETRANGE"), $0] + range })
+            for (key, start) in zip(keys, starts) {
+                switch start {
+                case .bulk(let value): if !self.isOwn(value) { return String(buffer: key) }
+                case .error(let text) where text.hasPrefix("WRONGTYPE"): return String(buffer: key)
+                default: throw SourceConnection.refusal(of: "GETRANGE", start, by: server)
+                }
+            }
+            cursor = String(buffer: next)
+        } while cursor != "0"
+        return nil
+    }
+
+    private static func connect(to address: PeerAddress, _ options: ClientOptions) async throws -> SourceConnection {
+        do { return try await SourceConnection(SourceAddress(address, options: options)) } catch let error as InputError
+        {
+            // The login may be meant for a Gyre cluster, and the benchmark also runs on a server that needs none.
+            var anonymous = options
+            anonymous.login = nil
+            guard let connection = try? await SourceConnection(SourceAddress(address, options: anonymous)) else {
+                throw error
+            }
+            return connection
+        }
+    }
+
+    private func isOwn(_ value: ByteBuffer) -> Bool {
+        let start = value.readableBytesView.prefix(Self.signatureBytes)
+        return start.isEmpty ? self.valueSize.bytes == 0 : Self.signature.readableBytesView.starts(with: start)
     }
 
     private func mayWrite(_ key: String, prefix: String) -> Bool {

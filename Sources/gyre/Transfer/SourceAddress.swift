@@ -15,6 +15,12 @@ struct SourceAddress: Sendable, CustomStringConvertible {
 
     var description: String { self.address.description }
 
+    init(_ address: PeerAddress, options: ClientOptions) {
+        self.address = address
+        self.login = options.login.map { [ByteBuffer(string: $0.user), ByteBuffer(string: $0.secret)] } ?? []
+        self.encryption = options.makeEncryption()
+    }
+
     init(_ url: String, tls: TLSOptions) throws {
         let wrong = CommandFailure(
             .usage,

@@ -241,7 +241,7 @@ final class SourceServer: KeySource {
 
 extension Reply {
     /// Those among the elements of an array.
-    fileprivate var strings: [ByteBuffer] {
+    var strings: [ByteBuffer] {
         guard case .array(let all) = self else { return [] }
         return all.compactMap { if case .bulk(let bytes) = $0 { bytes } else { nil } }
     }

@@ -1,6 +1,9 @@
 """The options and the report of gyre bench."""
 
+from functools import partial
+
 import pytest
+from harness import served
 
 SHORT_RUN = "bench", "--keys=9", "--ops=20"
 
@@ -49,3 +52,19 @@ def test_keys_of_an_application_are_neither_overwritten_nor_deleted(node):
     node.gyre(*run, "--overwrite", "--seed=1", "--value-size=7")
     node.gyre(*run, "--clean")
     assert node.gyre("keys").stdout == ""
+
+
+@pytest.mark.parametrize(("prefix", "command"), [("bench", "SET"), ("a[b]\\", "RPUSH")])
+def test_resp_does_not_replace_or_delete_the_keys_of_an_application(node, prefix, command):
+    run = *SHORT_RUN, f"--resp={node.host}:{node.ports['resp']}", f"--bucket={prefix}", "--timeout=20s"
+    client = node.client()
+    inside, outside = f"{prefix}:key8", f"{prefix}:key9"
+    for key in (inside, outside):
+        assert served(partial(client, command, key, "mine")) in ("OK", 1)
+    before = client("DUMP", inside)
+    assert f"{inside} at " in node.gyre(*run, "--clean", code=64).stderr
+    assert client("DUMP", inside) == before
+
+    node.gyre(*run, "--overwrite")
+    node.gyre(*run, "--clean")
+    assert [client("EXISTS", key) for key in (inside, outside)] == [0, 1]
