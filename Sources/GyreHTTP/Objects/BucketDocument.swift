@@ -1,3 +1,4 @@
+import GyreClient
 import GyreMessages
 import GyreReports
 import NIOCore
@@ -38,54 +39,88 @@ enum BucketDocument {
         ])
     }
 
-    /// What `{"props":{…}}` changes.
+    /// What `{"props":{…}}` changes in the bucket that `report` shows.
     /// - Throws: 400 for anything else, and for properties that do not exist.
-    static func changes(in document: ByteBuffer) throws(Refusal) -> [BucketChange] {
+    static func changes(in document: ByteBuffer, _ report: BucketReport) throws(Refusal) -> [BucketChange] {
         guard let fields = JSONFields(props: document) else {
             throw .badRequest("the body must be {\"props\":{…}}, with at most \(JSONFields.countMax) properties")
         }
         var changes: [BucketChange] = []
+        var minimums: [(name: String, size: QuorumSize)] = []
         for (name, value) in fields.all {
-            if let change = try self.change(name, value) { changes.append(change) }
+            if name == "dw" || name == "rw" {
+                minimums.append((name, try self.size(name, value)))
+            } else if let change = try self.change(name, value) {
+                changes.append(change)
+            }
+        }
+        let isSentBack = fields.all.contains { $0.0 == "name" }
+        for (name, size) in minimums {
+            self.raiseQuorums(in: &changes, to: size, includingReads: name == "rw", isSentBack: isSentBack, report)
         }
         let rules = Set(changes.filter { if case .siblings = $0 { true } else { false } })
         guard rules.count <= 1 else { throw .badRequest("allow_mult and last_write_wins contradict each other") }
-        guard (1...BucketChange.countMax).contains(changes.count) else {
+        guard changes.count <= BucketChange.countMax, !changes.isEmpty || !minimums.isEmpty else {
             throw .badRequest("the request must set 1 to \(BucketChange.countMax) properties")
         }
         return changes
     }
 
+    /// Obeys `dw` or `rw`, which are not stored, by raising the bucket's W or both its R and W.
+    private static func raiseQuorums(
+        in changes: inout [BucketChange], to minimum: QuorumSize, includingReads: Bool, isSentBack: Bool,
+        _ report: BucketReport
+    ) {
+        let replicas = Int(report.replicas)
+        guard let least = minimum.resolved(replicas: replicas), var properties = report.buckets.first?.properties
+        else { return }
+        // A client that edits `w` in the document that it has read sends the default of `dw` back with it.
+        if isSentBack, !includingReads, minimum == .count(report.writes),
+            changes.contains(where: { if case .writes = $0 { true } else { false } })
+        {
+            return
+        }
+        for change in changes { properties.apply(change) }
+        if least > properties.writes.resolved(replicas: replicas) ?? Int(report.writes) {
+            changes.append(.writes(minimum))
+        }
+        if includingReads, least > properties.reads.resolved(replicas: replicas) ?? Int(report.reads) {
+            changes.append(.reads(minimum))
+        }
+    }
+
+    private static func size(_ name: String, _ value: JSONInput) throws(Refusal) -> QuorumSize {
+        func refusal(_ forms: String) -> Refusal { .badRequest("props.\(name) must be \(forms)") }
+        switch value {
+        case .null, .text("default"): return .standard
+        case .text("one"): return .one
+        case .text("quorum"): return .quorum
+        case .text("all"): return .all
+        case .integer(0) where name != "r" && name != "w": return .standard
+        case .integer(let number):
+            guard let count = UInt8(exactly: number), count > 0 else { throw refusal("a number from 1 to N") }
+            return .count(count)
+        default: throw refusal("a number from 1 to N, \"one\", \"quorum\", \"all\" or \"default\"")
+        }
+    }
+
     private static func change(_ name: String, _ value: JSONInput) throws(Refusal) -> BucketChange? {
         func refusal(_ forms: String) -> Refusal { .badRequest("props.\(name) must be \(forms)") }
-        func size() throws(Refusal) -> QuorumSize {
-            switch value {
-            case .null, .text("default"): return .standard
-            case .text("one"): return .one
-            case .text("quorum"): return .quorum
-            case .text("all"): return .all
-            case .integer(0) where name == "pr" || name == "pw": return .standard
-            case .integer(let number):
-                guard let count = UInt8(exactly: number), count > 0 else { throw refusal("a number from 1 to N") }
-                return .count(count)
-            default: throw refusal("a number from 1 to N, \"one\", \"quorum\", \"all\" or \"default\"")
-            }
-        }
         func flag() throws(Refusal) -> Bool {
             guard case .bool(let flag) = value else { throw refusal("true or false") }
             return flag
         }
         switch name {
-        case "name", "dw", "rw", "strict", "strict_reason": return nil
+        case "name", "strict", "strict_reason": return nil
         case "n_val":
             guard case .integer(let number) = value, let count = UInt8(exactly: number) else {
                 throw refusal("the cluster's number of replicas")
             }
             return .replicas(count)
-        case "r": return .reads(try size())
-        case "w": return .writes(try size())
-        case "pr": return .primaryReads(try size())
-        case "pw": return .primaryWrites(try size())
+        case "r": return .reads(try self.size(name, value))
+        case "w": return .writes(try self.size(name, value))
+        case "pr": return .primaryReads(try self.size(name, value))
+        case "pw": return .primaryWrites(try self.size(name, value))
         case "allow_mult": return .siblings(try flag() ? .showAll : .lastWriteWins)
         case "last_write_wins": return .siblings(try flag() ? .lastWriteWins : .showAll)
         case "sloppy": return .sloppy(try flag())
@@ -107,7 +142,7 @@ enum BucketDocument {
         default:
             throw .badRequest(
                 "unknown bucket property '\(name.prefix(40))'",
-                try: "use n_val, r, w, pr, pw, allow_mult, last_write_wins, ttl_s, sloppy or home")
+                try: "use n_val, r, w, dw, rw, pr, pw, allow_mult, last_write_wins, ttl_s, sloppy or home")
         }
     }
 

@@ -21,7 +21,11 @@ struct BucketRoutes: Sendable {
 
     /// `PUT /buckets/B/props`.
     func setProperties(of bucket: BucketName, _ body: ByteBuffer) async throws(Refusal) -> Answer {
-        _ = try await self.document(.admin(.bucketSet(bucket, try BucketDocument.changes(in: body))), .ok)
+        guard case .buckets(let report) = try await self.objects.ask(.admin(.bucketShow(bucket)), self.timeout) else {
+            throw Refusal(.unexpectedResponse)
+        }
+        let changes = try BucketDocument.changes(in: body, report)
+        if !changes.isEmpty { _ = try await self.document(.admin(.bucketSet(bucket, changes)), .ok) }
         return Answer(.noContent)
     }
 

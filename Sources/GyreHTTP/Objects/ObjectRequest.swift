@@ -10,8 +10,8 @@ struct ObjectRequest {
     let name: ObjectName
     var reads: QuorumSize
     var primaryReads: QuorumSize
-    /// The quorums with which a key that seems absent is read again. Each is tried only if the previous one fails.
-    let absentReads: [QuorumSize]
+    /// The quorum with which a key that seems absent is read again, if any.
+    let absentReads: QuorumSize?
     var writes: QuorumSize
     var primaryWrites: QuorumSize
     let returnsBody: Bool
@@ -33,7 +33,7 @@ struct ObjectRequest {
         self.reads = try query.size("r")
         self.primaryReads = try query.size("pr")
         let isBasic = try query.flag("basic_quorum")
-        self.absentReads = try query.flag("notfound_ok", standard: true) ? [] : isBasic ? [.quorum] : [.all, .quorum]
+        self.absentReads = try query.flag("notfound_ok", standard: true) ? nil : isBasic ? .quorum : .all
         // Every acknowledgement here is one of a disk, so that what Riak calls DW is W, and none of it is asked for by zero.
         let durable = try query.size("dw")
         let writes = try query.size("w")

@@ -163,12 +163,16 @@ struct ObjectRoutes: Sendable {
     /// Reads the key, from more replicas if it seems absent and the request has `notfound_ok=false`.
     func get(_ request: ObjectRequest) async throws(Refusal) -> ClientResponse {
         let response = try await self.look(request, request.reads)
-        guard case .notFound = response else { return response }
-        for reads in request.absentReads {
-            // As in Riak, an unreachable replica does not turn "not found" into an error.
-            if let more = try? await self.look(request, reads) { return more }
+        guard case .notFound = response, let reads = request.absentReads else { return response }
+        // A fallback node knows nothing about earlier writes, and a small cluster has fewer than N owners.
+        guard case .location(let location) = try await self.ask(.admin(.locate(request.name)), request.timeout) else {
+            throw Refusal(.unexpectedResponse)
         }
-        return response
+        var wider = request
+        wider.primaryReads = .count(UInt8(clamping: location.owners.count / 2 + 1))
+        // As in Riak, an unreachable minority does not turn "not found" into an error.
+        if reads == .all, let more = try? await self.look(wider, .all) { return more }
+        return try await self.look(wider, wider.primaryReads)
     }
 
     /// Reads the key once. With `lock`, it stays locked until the write with that ID ends or the lock is released.

@@ -1,5 +1,6 @@
 """Riak's headers and parameters that make a request safer are obeyed, or the request is refused."""
 
+import json
 from functools import partial
 
 import pytest
@@ -65,3 +66,40 @@ def test_parameters_raise_the_quorums(cluster):
     assert status("PUT", "rw=0&node_confirms=0") == 204
     assert status("PUT", "w=1&dw=2&node_confirms=2") == 204
     assert together(partial(status, "DELETE", "rw=all"), partial(status, "PUT", "pr=3", {"If-None-Match": "*"})) == [503, 503]
+
+
+def test_not_found_needs_a_majority_of_the_owners(cluster):
+    nodes = cluster(4)
+    names = [owner["name"] for owner in nodes[0].json("ring", "--bucket", "b", "k")["owners"]]
+    owners = [node for node in nodes if node.name in names]
+
+    def statuses():
+        queries = ("r=1", "r=1&notfound_ok=false", "r=1&notfound_ok=false&basic_quorum=true")
+        return [send(owners[0], "GET", "b/keys/k", query).status for query in queries]
+
+    owners[1].stop()
+    assert statuses() == [404, 404, 404]
+    owners[2].stop()
+    assert statuses() == [404, 503, 503]
+
+
+def test_bucket_properties_raise_the_quorums(cluster):
+    node = cluster(3)[0]
+
+    def read(bucket):
+        return send(node, "GET", f"{bucket}/props").json()["props"]
+
+    def change(bucket, **properties):
+        response = send(node, "PUT", f"{bucket}/props", "", json.dumps({"props": properties}), {"Content-Type": "application/json"})
+        return response.status, read(bucket)["r"], read(bucket)["w"]
+
+    assert change("a", dw=2, w=1) == (204, 2, 2)
+    assert change("b", dw="all") == (204, 2, "all")
+    assert change("b", dw=0, rw=1) == (204, 2, "all")
+    assert change("c", rw=3, r=1) == (204, 3, 3)
+    assert change("d", r=1, dw=4) == change("d", r=1, rw="most") == (400, 2, 2)
+
+    defaults = read("e")
+    assert change("e", **defaults | {"dw": "quorum", "rw": "quorum"}) == (204, 2, 2)
+    assert change("e", **defaults | {"w": 1}) == (204, 2, 1)
+    assert change("e", **defaults | {"dw": 3}) == (204, 2, 3)
