@@ -206,6 +206,8 @@ final class CollectionCache {
             return then(.failure(.overloaded))
         }
         let began = self.store.instant
+        // The locks of a transaction have no lease.
+        let lease = get.lock.flatMap { self.store.leaseLeft(of: $0) > .zero ? $0 : nil }
         let limits = self.store.collectionLimits(in: get.name.bucket)
         self.store.doAside { [now = self.store.clusterTime] in
             Result { () throws(Failure) in
@@ -223,7 +225,9 @@ final class CollectionCache {
             guard case .success(let key) = result else { return then(result) }
             if key.lacksLargeJournal { return self.reload(get, through: nil, loads: Self.loadsMax - 1, then: then) }
             // Too little may be left of the lease, and the next attempt finds the collection in the cache.
-            let isLate = get.lock != nil && key.wasLarge && self.store.instant.since(began) > Execution.renewInterval
+            let isSlow = get.lock != nil && self.store.instant.since(began) > Execution.renewInterval
+            let isLeaseShort = lease.map { self.store.leaseLeft(of: $0) <= Execution.renewInterval } ?? false
+            let isLate = isSlow && key.wasLarge || isLeaseShort && key.cachedJournal != nil
             then(isLate ? .failure(.conflict) : result)
         }
     }

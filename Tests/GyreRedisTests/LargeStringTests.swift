@@ -31,6 +31,16 @@ struct LargeStringTests {
         try cluster.wait(.seconds(3))
     }
 
+    @Test func aWriteSucceedsIfDecodingOutlastsItsLease() throws {
+        let cluster = try RedisCluster(nodes: 3, format: .newest, isStrict: true)
+        try converse("SETRANGE k 1099999 z -> :1100000\nAPPEND k a -> :1100001", in: cluster)
+        try #require(try self.isJournal(in: cluster))
+        cluster.setBackgroundDelay(.seconds(2), of: 1)
+        let began = cluster.now
+        try converse("APPEND k b -> :1100002", in: cluster, on: cluster.connect(1))
+        #expect(cluster.now.since(began) >= .seconds(2))
+    }
+
     @Test(arguments: [false, true])
     func smallCommandsSendLittle(isStrict: Bool) throws {
         let cluster = try RedisCluster(nodes: 5, format: .newest, isStrict: isStrict)

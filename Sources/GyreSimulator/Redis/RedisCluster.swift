@@ -94,6 +94,9 @@ package final class RedisCluster {
     /// A new client of a node that runs.
     package func connect(_ node: Int = 0) -> SimConnection { self.host(node).connect() }
 
+    /// Sets how long a node takes for work on another thread, such as decoding a large value.
+    package func setBackgroundDelay(_ delay: TimeSpan, of node: Int) { self.host(node).backgroundDelay = delay }
+
     /// Sends commands in one piece, and returns what has come when all have their replies, or after a minute.
     @discardableResult
     package func ask(_ connection: SimConnection, _ commands: [String]) throws -> String {

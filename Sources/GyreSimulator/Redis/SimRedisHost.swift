@@ -22,6 +22,8 @@ final class SimRedisHost: RedisHost {
     private var turns: SeededRandom
     /// One of so many looks finds that the turn is over; none for 0.
     var turnOdds: UInt64 = 4
+    /// How long work on another thread takes.
+    var backgroundDelay = TimeSpan.milliseconds(5)
     private var waiting: [UInt64: (ClientResponse) -> Void] = [:]
     /// The locks that were asked for and, by a planted bug, not taken.
     private var skippedLocks: Set<RequestID> = []
@@ -163,7 +165,7 @@ final class SimRedisHost: RedisHost {
     }
 
     func doAside<Result: Sendable>(_ work: @escaping @Sendable () -> Result, then: @escaping (Result) -> Void) {
-        self.later(.milliseconds(5)) { then(work()) }
+        self.later(self.backgroundDelay) { then(work()) }
     }
 
     func freeAside(_ value: some Sendable) {}
