@@ -12,8 +12,7 @@ package enum LoadMode: Sendable {
     case create
     /// The write replaces whatever the node finds under the lock.
     case replace
-    /// Only the value that was read may be replaced. A delete fails with `exists` if the key has changed. A put merges
-    /// as in other buckets, because the protocol has no conditional put of a collection or of a timestamp.
+    /// Only the value that was read may be replaced. The write fails with `exists` if the key has changed.
     case update
 
     /// How often a key is compared and written before `exists` counts as its failure.
@@ -36,7 +35,8 @@ package enum LoadMode: Sendable {
     /// Adapts a put that has the context of the read.
     package func apply(to put: inout PutRequest) {
         switch self {
-        case .merge, .update: break
+        case .merge: break
+        case .update: put.ifUnchanged = true
         case .create: put.ifAbsent = true
         case .replace: put.seen = .overwrite
         }

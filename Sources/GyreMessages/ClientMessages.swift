@@ -98,6 +98,8 @@ package struct StatusReport: Hashable, Sendable {
     package static let partitionsWithoutMajority = "partitions_without_majority"
     /// The counter of entries in the longest context that the node has recently written. It is absent below 512.
     package static let longContextEntries = "long_context_entries"
+    /// The token of that context's key. The status is also shown to users who may not see the names of keys.
+    package static let longContextToken = "long_context_token"
     /// The counter that is 1 while the answering node knows of a change of the ring that is not over.
     package static let ringChanging = "ring_changing"
     /// The counter of transactions that are prepared at the answering node and not decided.

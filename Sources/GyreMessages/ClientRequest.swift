@@ -50,6 +50,11 @@ package struct PutRequest: Hashable, Sendable {
     package var timeToLiveMilliseconds: UInt64?
     /// Refuse when the object has a value.
     package var ifAbsent: Bool
+    /// Fail with `exists` unless a locked read finds a value, and no write that the given context lacks. The node that
+    /// takes the lock clears it. Since `FormatVersion.openPromises`.
+    package var ifUnchanged = false
+    /// See `WriteRequest.isDelegable`.
+    package var isDelegable = false
     /// W.
     package var writes: QuorumSize
     /// PW: how many of W must be primaries; `standard` asks for as many as the bucket, else for none.
@@ -94,6 +99,8 @@ package struct DeleteRequest: Hashable, Sendable {
     package var writes: QuorumSize
     /// PW: how many of W must be primaries; `standard` asks for none.
     package var primaryWrites: QuorumSize
+    /// See `WriteRequest.isDelegable`.
+    package var isDelegable = false
 
     /// A delete with the cluster's default quorum.
     package init(
@@ -177,6 +184,15 @@ package indirect enum WriteRequest: Hashable, Sendable {
         @inline(never) get { if case .put(let put) = self { put.proposal } else { nil } }
     }
 
+    /// Whether the owner that receives this forwarded write may pass it on once, to avoid extending a long context.
+    /// Since `FormatVersion.openPromises`.
+    package var isDelegable: Bool {
+        switch self {
+        case .put(let put): put.isDelegable
+        case .delete(let delete): delete.isDelegable
+        }
+    }
+
     /// Whether it replaces the value by a string, whatever the value is.
     package var isPlainSet: Bool {
         @inline(never) get {
@@ -258,6 +274,19 @@ package enum ClientRequest: Hashable, Sendable {
     package static func put(_ put: consuming PutRequest) -> ClientRequest { .write(.put(put)) }
     /// Remove what was seen.
     package static func delete(_ delete: DeleteRequest) -> ClientRequest { .write(.delete(delete)) }
+
+    /// This request with `WriteRequest.isDelegable` set or cleared, if it is a write.
+    package func delegable(_ isDelegable: Bool) -> ClientRequest {
+        guard case .write(let write) = self, write.isDelegable != isDelegable else { return self }
+        switch write {
+        case .put(var put):
+            put.isDelegable = isDelegable
+            return .put(put)
+        case .delete(var delete):
+            delete.isDelegable = isDelegable
+            return .delete(delete)
+        }
+    }
 
     /// The object concerned, if there is one.
     package var name: ObjectName? {

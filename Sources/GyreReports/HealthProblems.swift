@@ -15,8 +15,10 @@ extension StatusSummary {
     /// Warns of a key whose vector clock approaches the limit.
     static func longContexts(_ rows: [Row]) -> [String] {
         guard let entries = rows.compactMap({ $0.counter(StatusReport.longContextEntries) }).max() else { return [] }
+        let row = rows.first { $0.counter(StatusReport.longContextEntries) == entries }
+        let token = row?.counter(StatusReport.longContextToken).map { " (token \(Token(rawValue: $0)))" } ?? ""
         return [
-            "the vector clock of a recently written key has \(entries) entries, and writes fail beyond "
+            "the vector clock of a recently written key\(token) has \(entries) entries, and writes fail beyond "
                 + "\(VersionVector.actorsMax). Check for nodes that restart repeatedly, and move long-lived keys to new names"
         ]
     }

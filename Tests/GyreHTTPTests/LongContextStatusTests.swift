@@ -13,8 +13,14 @@ struct LongContextStatusTests {
         let report = StatusReport(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
             partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 1, diskBytes: 0,
-            counters: [StatusReport.Counter(name: StatusReport.longContextEntries, value: 600)])
+            counters: [
+                StatusReport.Counter(name: StatusReport.longContextEntries, value: 600),
+                StatusReport.Counter(name: StatusReport.longContextToken, value: 7),
+            ])
         let problems = StatusSummary(ClusterStatus(reports: [report])).problems
-        #expect(problems.contains { $0.contains("has 600 entries, and writes fail beyond 1024") })
+        #expect(
+            problems.contains {
+                $0.contains("(token \(Token(rawValue: 7))) has 600 entries, and writes fail beyond 1024")
+            })
     }
 }

@@ -142,7 +142,7 @@ struct AuthorTests {
     func aContextStopsGrowingAt64Entries(bucket: String, entries: Int) throws {
         let key = try self.makeKey(in: bucket, entries: entries)
         #expect(key.put("c", at: 0, seen: .given(context(key.get(at: 0)))).isStored)
-        if bucket == "redis" { #expect(key.put("d", at: 0).isStored) }
+        #expect(key.put("d", at: 0).isStored)
         #expect(key.replace(by: "e", at: 0).isStored)
         #expect(key.storedEverywhere == [["e"], ["e"], ["e"]])
         #expect(key.record(at: 0)?.context.entries.count == 64)
@@ -198,5 +198,7 @@ struct AuthorTests {
         let key = try self.makeKey(in: "default", entries: entries)
         #expect(key.put("c", at: 1).isStored)
         #expect(key.cluster.counter(StatusReport.longContextEntries, of: 1) == (entries == 512 ? 512 : nil))
+        let token = key.cluster.counter(StatusReport.longContextToken, of: 1)
+        #expect(token == (entries == 512 ? key.name.token.rawValue : nil))
     }
 }

@@ -18,8 +18,8 @@ struct AuthorState {
     var written = WrittenKeys()
     /// Whether the write that is being admitted must not be delegated again.
     var isTakingBack = false
-    /// The number of entries in the longest context that was written recently, and until when it is reported.
-    var longContext = (entries: 0, until: Instant.start)
+    /// The number of entries in the longest context that was written recently, its key, and until when it is reported.
+    var longContext = (entries: 0, token: Token(rawValue: 0), until: Instant.start)
     private var random: SeededRandom
 
     init(seed: UInt64) { self.random = SeededRandom(seed: seed) }

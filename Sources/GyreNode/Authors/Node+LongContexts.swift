@@ -15,10 +15,9 @@ extension Node {
             return false
         }
         switch admission.target {
-        case .lock, .setQueue: return true
-        // Without ballots, pipelined `SET`s stay in order only because they have the same coordinator.
-        case .client: return admission.proposal != nil || !write.isPlainSet
-        case .peer, .clear, .region, .survey, .verification, .nobody: return false
+        case .client, .lock, .setQueue: return true
+        case .peer: return write.isDelegable
+        case .clear, .region, .survey, .verification, .nobody: return false
         }
     }
 
@@ -30,7 +29,10 @@ extension Node {
 
     /// Continues a put that the local disk has refused because it would have extended `context`.
     mutating func delegate(_ put: PutOperation, context: VersionVector) {
+        if self.queueForDelegation(put) { return }
         var owners = Array(put.replicas.owners)
+        // An owner forwards a write only if it cannot coordinate it.
+        if case .peer(let sender, _) = put.target { owners.removeAll { $0 == sender } }
         // At an owner that has not granted its lock, the write could wait for a transaction that waits for that lock.
         if case .lock(let tag) = put.target, let index = self.locks.index(of: tag) {
             owners = Array(self.locks[index].owners)
@@ -55,18 +57,21 @@ extension Node {
     }
 
     /// Notes the context of a key that this node writes.
-    mutating func noteLength(of context: VersionVector) {
+    mutating func noteLength(of context: VersionVector, token: Token) {
         let entries = context.entries.count
         guard entries >= VersionVector.actorsMax / 2,
             entries >= self.authors.longContext.entries || self.now.instant >= self.authors.longContext.until
         else { return }
-        self.authors.longContext = (entries, self.now.instant.advanced(by: Self.longContextWarningSpan))
+        self.authors.longContext = (entries, token, self.now.instant.advanced(by: Self.longContextWarningSpan))
     }
 
     /// What `gyre status` is told about long contexts.
     var longContextCounters: [StatusReport.Counter] {
         guard self.now.instant < self.authors.longContext.until else { return [] }
         let entries = UInt64(self.authors.longContext.entries)
-        return [StatusReport.Counter(name: StatusReport.longContextEntries, value: entries)]
+        return [
+            StatusReport.Counter(name: StatusReport.longContextEntries, value: entries),
+            StatusReport.Counter(name: StatusReport.longContextToken, value: self.authors.longContext.token.rawValue),
+        ]
     }
 }

@@ -3,12 +3,14 @@ import GyreCausality
 import GyreMessages
 import GyreStorage
 
-/// A `SET` of this node's client that waits, or that is part of a batch.
+/// A `SET` that waits, or that is part of a batch.
 struct QueuedSet {
     let write: WriteRequest
     let target: ReplyTarget
     let began: Instant
     let deadline: Instant
+    /// Whether the local disk has refused it because of a long context.
+    var wasRefused = false
 }
 
 /// The `SET`s of one key in the order of their arrival. A batch writes only its last value.
@@ -18,9 +20,17 @@ struct SetQueue {
     var batch: [QueuedSet] = []
     /// Whether the short path has failed, so that the running or the next batch takes the lock.
     var needsLock = false
+    /// Whether the queue orders `SET`s without ballots, so that another owner can coordinate them.
+    var isDelegating = false
+    /// The tags of the `SET`s that were already sent to the disk when delegation began. No batch starts before they end.
+    var unqueued: Set<UInt64> = []
+
+    /// The position after the last refused `SET`. Those that follow have not been sent to the disk.
+    var refusedEnd: Int { self.waiting.lastIndex(where: \.wasRefused).map { $0 + 1 } ?? 0 }
+    var mayBeginBatch: Bool { self.batch.isEmpty && self.unqueued.isEmpty }
 }
 
-/// The `SET`s of strict keys in this node. A `SET` that can begin at once on the short path needs no queue.
+/// The `SET`s of strict keys, and delegated `SET`s. A `SET` that can begin at once on the short path needs no queue.
 struct SetQueues {
     var queues: [ObjectName: SetQueue] = [:]
     var names: [UInt64: ObjectName] = [:]
@@ -45,11 +55,7 @@ struct SetQueues {
     /// Adds a `SET` at the end of its key's queue. One that was rejected on the short path goes to the front.
     mutating func add(_ set: QueuedSet, wasRejected: Bool = false) {
         let name = set.write.name
-        if self.queues[name] == nil {
-            self.lastNumber += 1
-            self.queues[name] = SetQueue(number: self.lastNumber)
-            self.names[self.lastNumber] = name
-        }
+        self.ensureQueue(for: name)
         self.count(set, change: 1)
         if wasRejected {
             self.queues[name]?.waiting.insert(set, at: 0)
@@ -57,6 +63,40 @@ struct SetQueues {
         } else {
             self.queues[name]?.waiting.append(set)
         }
+    }
+
+    /// Adds `SET`s that the disk has refused because of a long context, after those that it refused earlier.
+    mutating func addRefused(_ sets: [QueuedSet], of name: ObjectName, unqueued: [UInt64]) {
+        self.ensureQueue(for: name)
+        guard var queue = self.queues.removeValue(forKey: name) else { return }
+        for set in sets { self.count(set, change: 1) }
+        queue.isDelegating = true
+        queue.unqueued.formUnion(unqueued)
+        queue.waiting.insert(contentsOf: sets, at: queue.refusedEnd)
+        self.queues[name] = queue
+    }
+
+    /// Returns whether the key's queue was waiting for the put with this tag.
+    mutating func removeUnqueued(_ tag: UInt64, of name: ObjectName) -> Bool {
+        guard let index = self.queues.index(forKey: name) else { return false }
+        return self.queues.values[index].unqueued.remove(tag) != nil
+    }
+
+    /// Removes the waiting `SET`s that the disk has refused.
+    mutating func takeRefused(of name: ObjectName) -> [QueuedSet] {
+        guard var queue = self.queues.removeValue(forKey: name) else { return [] }
+        let refused = Array(queue.waiting.prefix(queue.refusedEnd))
+        queue.waiting.removeFirst(refused.count)
+        for set in refused { self.count(set, change: -1) }
+        self.queues[name] = queue
+        return refused
+    }
+
+    private mutating func ensureQueue(for name: ObjectName) {
+        guard self.queues[name] == nil else { return }
+        self.lastNumber += 1
+        self.queues[name] = SetQueue(number: self.lastNumber)
+        self.names[self.lastNumber] = name
     }
 
     func checkInvariants() throws(InvariantViolation) {
@@ -74,6 +114,8 @@ extension Node {
     private static let slowFailure = TimeSpan.seconds(1)
 
     mutating func beginSet(_ write: WriteRequest, _ route: Route) {
+        // The batch of a delegating queue is strict if its bucket has become so, or if it has a larger W.
+        if case .setQueue = route.target { return self.writeUnderLock(write, route.target, deadline: route.deadline) }
         let name = write.name
         let hasQueue = !self.ballots.sets.queues.isEmpty && self.ballots.sets.queues[name] != nil
         if !hasQueue, let cluster = self.clusterID, self.locks.grants.isFree(name),
@@ -88,7 +130,13 @@ extension Node {
             }
             return self.dispatch(.write(write), name, route)
         }
-        let set = QueuedSet(write: write, target: route.target, began: self.now.instant, deadline: route.deadline)
+        self.queueSet(write, route.target, deadline: route.deadline)
+    }
+
+    /// Adds a new `SET` to its key's queue.
+    mutating func queueSet(_ write: WriteRequest, _ target: ReplyTarget, deadline: Instant) {
+        let name = write.name
+        let set = QueuedSet(write: write, target: target, began: self.now.instant, deadline: deadline)
         // A client that asks again must not have its write done twice.
         if write.id.client != self.requestLog.exempt, self.ballots.sets.contains(write.id),
             let queue = self.ballots.sets.queues[name]
@@ -110,7 +158,7 @@ extension Node {
 
     /// Begins the next batch of a key, unless an earlier `SET` is still under way.
     mutating func continueSets(of name: ObjectName, afterFailure: Bool) {
-        guard self.ballots.sets.queues[name]?.batch.isEmpty ?? false, self.lockingSet(of: name) == nil,
+        guard self.ballots.sets.queues[name]?.mayBeginBatch ?? false, self.lockingSet(of: name) == nil,
             var queue = self.ballots.sets.queues.removeValue(forKey: name)
         else { return }
         let now = self.now.instant
@@ -147,6 +195,13 @@ extension Node {
         let mayHaveEffect = failure?.mayHaveEffect ?? true
         var previous: RequestID?
         for set in queue.batch {
+            var response = response
+            // In a bucket with siblings, the context would let this client replace a value that it has not seen.
+            if queue.isDelegating, set.write.id != queue.batch.last?.write.id,
+                case .stored(_, let acks, let needed) = response
+            {
+                response = .stored(context: VersionVector(), acks: acks, needed: needed)
+            }
             if failure == nil, set.write.id != previous { self.announce(.write(set.write), set.target) }
             if mayHaveEffect, self.requestLog[set.write.id] == nil {
                 self.requestLog.finish(set.write.id, response, at: self.now.instant)
@@ -160,6 +215,9 @@ extension Node {
     private mutating func writeBatch(of name: ObjectName) {
         guard let queue = self.ballots.sets.queues[name], let last = queue.batch.last else { return }
         let target = ReplyTarget.setQueue(queue.number)
+        if queue.isDelegating, !queue.needsLock {
+            return self.onRequest(.write(last.write), target, timeout: last.deadline.since(self.now.instant))
+        }
         if !queue.needsLock, let proposal = self.proposal(forQueued: last.write) {
             var put = last.write.asPut
             put.proposal = proposal

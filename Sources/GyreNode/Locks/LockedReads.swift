@@ -219,6 +219,17 @@ extension Node {
         }
         if let chore = self.locks[index].chore { return self.finish(chore, index) }
         guard case .put(var put) = self.locks[index].put else { return self.answer(target, response) }
+        if put.ifUnchanged {
+            if case .failed = response { return self.endLock(index, response) }
+            guard case .found(let record) = response, case .given(let given) = put.seen,
+                let context = try? Siblings.context(of: record), given.descends(from: context)
+            else {
+                // The client's next read may ask other owners, and must find what this read has found.
+                self.repairStale(index)
+                return self.endLock(index, .failed(.exists))
+            }
+            put.ifUnchanged = false
+        }
         guard put.ifAbsent else { return self.writeLocked(index, .put(put), target) }
         guard case .notFound(let context) = response else {
             let isUndecided = response == .failed(.corrupt) || response == .failed(.clocksDisagree)

@@ -34,7 +34,7 @@ extension Node {
                 self.writeLocked(index, write, target)
                 return true
             }
-            guard case .put(let put) = write, put.ifAbsent else { return false }
+            guard case .put(let put) = write, put.ifAbsent || put.ifUnchanged else { return false }
             self.beginLock(put.id, GetRequest(name: put.name, headOnly: true), put: write, target, timeout: timeout)
         case .list, .admin: return false
         }

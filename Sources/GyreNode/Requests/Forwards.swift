@@ -11,13 +11,13 @@ extension Node {
     /// A write that keeps others waiting is given up if its coordinator has finished no write for this long.
     private static let blockingWriteMax = TimeSpan.milliseconds(750)
 
-    /// Hands the operation to the first owner that can be reached, or else to a fallback; it is not handed on again.
+    /// Hands the operation to the first owner that can be reached, or else to a fallback. Only a delegation passes it on again.
     mutating func forward(
         _ request: ClientRequest, _ target: ReplyTarget, replicas: ReplicaSet, needed: UInt8, deadline: Instant,
         besides refuser: NodeID? = nil, isRefuserFull: Bool = false, delegate: NodeID? = nil
     ) {
         let isFull = self.disk.refuses(request)
-        if case .peer(let node, _) = target {
+        if case .peer(let node, _) = target, delegate == nil {
             if isFull { return self.answer(target, .failed(.diskFull)) }
             // One of the two does not know the ring of today.
             self.visit(.foreignRequestRefused)
@@ -42,6 +42,8 @@ extension Node {
             }
             guard position != nil else { return }
         }
+        // Only a client's write may be delegated, and only once. A locked write must stay with the owners of its lock.
+        let sent = request.delegable(position != nil)
         let latest = isWrite ? now.advanced(by: self.options.resendMost) : deadline
         var resendAt = min(self.now.halfWay(to: deadline), latest)
         // A long transfer is slow rather than lost, and repeating it would only delay it.
@@ -51,12 +53,12 @@ extension Node {
         let hedgeAt = isWrite || isLong || refuser != nil ? .distantFuture : now.advanced(by: Self.forwardHedgeDelay)
         let tag = self.forwards.insert(
             ForwardOperation(
-                target: target, request: request, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,
+                target: target, request: sent, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,
                 resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), hedgeAt: hedgeAt,
                 position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation,
                 isDelegated: delegate != nil))
         // Locks and the queues of `SET`s recognize their repeated requests themselves.
-        if delegate != nil, case .client = target, case .write(let write) = request {
+        if delegate != nil, target.isClientOrPeer, case .write(let write) = request {
             self.requestLog.delegate(write.id)
         }
         self.traces.keep(tag)
@@ -65,7 +67,7 @@ extension Node {
         if let name = request.name, request.valueBytes <= Self.timedBytesMax {
             self.time(isWrite ? .write : .read, tag, of: name, at: owner)
         }
-        self.sendForward(tag, to: owner, request, deadline: deadline)
+        self.sendForward(tag, to: owner, sent, deadline: deadline)
     }
 
     /// The best other node to coordinate a request.

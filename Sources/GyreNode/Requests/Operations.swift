@@ -26,6 +26,14 @@ enum ReplyTarget: Sendable {
     /// The node itself, which does not wait for it.
     case nobody
 
+    /// Whether the request came from outside the node, and may therefore arrive twice.
+    var isClientOrPeer: Bool {
+        switch self {
+        case .client, .peer: true
+        case .lock, .clear, .region, .survey, .setQueue, .verification, .nobody: false
+        }
+    }
+
     /// A listing for a survey asks all owners, and shows each object as its encoded name.
     var isSurvey: Bool { if case .survey = self { true } else { false } }
 

@@ -13,6 +13,7 @@ extension Node {
     /// Starts a write on the own disk. A fallback's own copy is a hint.
     mutating func beginWrite(_ request: ClientRequest, _ write: WriteRequest, _ admission: Admission) {
         if !self.transactions.parts.isEmpty, self.waitsForTransaction(write, admission) { return }
+        if !self.ballots.sets.queues.isEmpty, self.joinDelegatedSets(write, admission) { return }
         let place = admission.ownPlace
         let hintTarget = admission.replicas.target(at: place)
         let (id, name) = (write.id, write.name)
@@ -140,7 +141,7 @@ extension Node {
             if self.puts[index].replicas.target(at: self.puts[index].ownPlace) == nil {
                 self.noteChange(change, of: self.puts[index].name)
                 self.authors.written.insert(self.puts[index].name.token)
-                self.noteLength(of: context)
+                self.noteLength(of: context, token: self.puts[index].name.token)
             } else {
                 self.noteHint(for: self.puts[index].replicas.owners.node(at: self.puts[index].ownPlace))
             }
@@ -263,6 +264,8 @@ extension Node {
 
     private mutating func onOwnRefusal(_ index: Int, _ refusal: StorageRefusal) {
         if self.puts[index].holdsLock { return self.repeatSetUnderLock(index) }
+        let hasLongContext = if case .longContext = refusal { true } else { false }
+        self.endUnqueuedSet(index, mayOvertake: !hasLongContext)
         let operation = self.puts.remove(index)
         if operation.machine.isAnswered {
             self.noteSilent(operation, -1)
@@ -326,6 +329,7 @@ extension Node {
     /// that whatever an owner misses leaves a hint.
     private mutating func conclude(_ index: Int, _ verdict: PutMachine.Verdict) {
         if case .pending = verdict { return }
+        self.endUnqueuedSet(index, mayOvertake: true)
         if case .region = self.puts[index].target {
             let response: ClientResponse = if case .stored = verdict { .transacted } else { .failed(.timeout) }
             self.answer(self.puts[index].target, response)

@@ -80,7 +80,7 @@ extension Node {
                 return $0.dot != nil && (hasRoom || isEnding)
             }
             if let context = RecordRules.longContext(of: read.record) {
-                self.noteLength(of: context)
+                self.noteLength(of: context, token: put.name.token)
                 let preferred = holders.filter { holder in holder.dot.map { context.counter(of: $0.node) > 0 } ?? false
                 }
                 if !preferred.isEmpty { holders = preferred }

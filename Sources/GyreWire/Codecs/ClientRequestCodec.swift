@@ -68,16 +68,20 @@ extension ClientRequest {
         static let relay: UInt8 = 0x23
         static let operate: UInt8 = 0x24
         static let cut: UInt8 = 0x25
+        // Since `FormatVersion.openPromises`. These have the layout of `put` or `delete`, which has no free flag bit.
+        static let putIfUnchanged: UInt8 = 0x26
+        static let delegablePut: UInt8 = 0x27
+        static let delegableDelete: UInt8 = 0x28
     }
 
     /// Appends the kind, then what belongs to it.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .write(.put(let put)):
-            buffer.writeInteger(Kind.put)
+            buffer.writeInteger(put.ifUnchanged ? Kind.putIfUnchanged : put.isDelegable ? Kind.delegablePut : Kind.put)
             put.encode(into: &buffer)
         case .write(.delete(let delete)):
-            buffer.writeInteger(Kind.delete)
+            buffer.writeInteger(delete.isDelegable ? Kind.delegableDelete : Kind.delete)
             delete.encode(into: &buffer)
         case .get(let get):
             buffer.writeInteger(get.journal == nil ? Kind.get : Kind.getJournal)
@@ -160,14 +164,22 @@ extension ClientRequest {
 
     /// Reads what `encode` wrote.
     init(decoding buffer: inout ByteReader, isRelayed: Bool = false) throws(DecodeError) {
-        switch try buffer.readFixed(as: UInt8.self) {
-        case Kind.put: self = .put(try PutRequest(decoding: &buffer))
+        let kind = try buffer.readFixed(as: UInt8.self)
+        switch kind {
+        case Kind.put, Kind.putIfUnchanged, Kind.delegablePut:
+            var put = try PutRequest(decoding: &buffer)
+            put.ifUnchanged = kind == Kind.putIfUnchanged
+            put.isDelegable = kind == Kind.delegablePut
+            self = .put(put)
         case Kind.get: self = .get(try GetRequest(decoding: &buffer))
         case Kind.getJournal:
             var get = try GetRequest(decoding: &buffer)
             get.journal = try JournalMark(decoding: &buffer)
             self = .get(get)
-        case Kind.delete: self = .delete(try DeleteRequest(decoding: &buffer))
+        case Kind.delete, Kind.delegableDelete:
+            var delete = try DeleteRequest(decoding: &buffer)
+            delete.isDelegable = kind == Kind.delegableDelete
+            self = .delete(delete)
         case Kind.status: self = .admin(.status)
         case Kind.locate: self = .admin(.locate(try ObjectName(decoding: &buffer)))
         case Kind.explain: self = .admin(.explain(try ObjectName(decoding: &buffer)))

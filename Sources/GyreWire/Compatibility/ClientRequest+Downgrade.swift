@@ -21,6 +21,9 @@ extension ClientRequest {
     /// The format that a node must read, and the name of the feature, if this request has no older form. An older node would close
     /// the connection without an explanation.
     package var formatNeeded: (format: FormatVersion, feature: String)? {
+        if case .write(.put(let put)) = self, put.ifUnchanged {
+            return (.openPromises, "replacing an outdated strict key atomically")
+        }
         guard case .admin(let request) = self else { return nil }
         return switch request {
         case .transact: (.transactions, "transactions")

@@ -19,6 +19,9 @@ extension PeerMessage {
         case .clockProbe where format < .openPromises: return nil
         case .cut where format < .backupCuts: return nil
         case .forward(_, _, let request) where format < .backupCuts && request.isCut: return nil
+        case .forward(let tag, let milliseconds, .write(let write)) where format < .openPromises && write.isDelegable:
+            let request = ClientRequest.write(write).delegable(false)
+            return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, request).downgraded(to: format)
         case .repair(.missed) where format < .safeguards: return nil
         case .forward(let tag, let milliseconds, .admin(.relay(_, let request)))
         where format < .inquiries:
