@@ -15,6 +15,9 @@ public struct ClientOptions: Hashable, Sendable {
     public var timeout = Duration.seconds(1)
     /// How long a call may wait for its turn before that time begins, when many are made at once. A call with a timeout of its own
     /// waits within that.
+    ///
+    /// A connection carries up to 256 calls at once, and waiting calls are sent in the order of their deadlines. If
+    /// 262,144 calls are waiting for one node, further calls fail with `overloaded`.
     public var queueTimeout = Duration.seconds(30)
     /// Connections to each node.
     public var connectionsPerNode = 1

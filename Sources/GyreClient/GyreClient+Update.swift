@@ -13,6 +13,12 @@ extension GyreClient {
     /// the key has not changed since the read. Otherwise the update starts again, so `transform` should have no side effects.
     ///
     /// A write whose outcome is unknown is never retried. Its error has `mayHaveHappened` set to true.
+    ///
+    /// With `conflicts=siblings`, an update wins over a concurrent delete, and the result keeps the TTL of the sibling
+    /// that lives longest. Set `conflicts` before you use a bucket, because a change to `lww` hides unmerged siblings.
+    ///
+    /// With `conflicts=lww`, the update fails with `badRequest` while a transaction cannot be atomic, and if the
+    /// cluster is linked to other regions and the bucket has no home region.
     /// - Parameters:
     ///   - bucket: the bucket of the key.
     ///   - key: the key to update.

@@ -20,6 +20,9 @@ import NIOPosix
 /// what a connection takes wait for their turn. A call ends when it is done, when its timeout has passed, or when its task is
 /// cancelled, whichever comes first. The connections end with `close()`, and with the client itself.
 ///
+/// The client logs unavailable nodes and a new cluster ID at the level `warning`, recovered nodes at `info`, and
+/// retries at `debug`. Messages can name keys, but never contain values or credentials.
+///
 /// ```swift
 /// import GyreClient
 ///

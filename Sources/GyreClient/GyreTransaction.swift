@@ -11,6 +11,9 @@ extension GyreClient {
     ///
     /// `body` takes no locks. If a key that it has read has changed by its end, it runs again, so it should have no other effects. It may see
     /// values that do not fit together, but what it returns or throws then is discarded. When it throws, nothing is written.
+    ///
+    /// A commit whose outcome is unknown is never retried. While fallback nodes replace a majority of a key's owners,
+    /// and during some upgrades, a transaction cannot be atomic. It then fails with `badRequest` and has no effect.
     /// - Parameters:
     ///   - attempts: how often `body` runs at most.
     ///   - timeout: that of each read and of the commit; nil for the client's default.

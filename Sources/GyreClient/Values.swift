@@ -14,6 +14,10 @@ extension GyreClient {
     /// A `String` and a `ByteBuffer` are stored unchanged, and so is `Data` if the content type is not JSON. Any other value goes
     /// through the encoder, which writes JSON by default.
     ///
+    /// The default content type is `text/plain;charset=utf-8` for a `String`, none for a `ByteBuffer`, and otherwise
+    /// the encoder's. With a JSON type (`application/json`, `text/json` or one that ends in `+json`), `Data` is stored
+    /// as a Base64 string. To store bytes that already are a JSON document, pass a `ByteBuffer`.
+    ///
     /// What is not given is the bucket's default; `PutOptions` says what each means.
     /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again.
     @discardableResult @_disfavoredOverload
@@ -52,6 +56,10 @@ extension GyreClient {
     ///
     /// Concurrent puts leave several values. `merge` makes one of two, again and again; without it they are an error, which carries
     /// them (`GyreError.found`). To change the value and store it again, call `update` instead.
+    ///
+    /// If you read `Data` and the whole value is a JSON string of valid Base64, it is decoded whatever its content
+    /// type, unless `put` has marked it with the metadata field `gyre-encoding: raw`. To read the exact bytes that
+    /// another kind of client has written, use `ByteBuffer`.
     /// - Throws: `GyreError`; `badRequest` with `found` when there are several values, or one that is no `Value`.
     public func get<Value: Decodable>(
         bucket: String, key: String, as type: Value.Type, reads: ReplicaCount = .standard,

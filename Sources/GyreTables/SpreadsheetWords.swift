@@ -1,4 +1,7 @@
-/// Words with which a spreadsheet recognizes a date, an amount or a truth value, in lower case. docs/using/files.md lists the languages.
+/// Words with which a spreadsheet recognizes a date, an amount or a truth value, in lower case.
+///
+/// The languages are Chinese, Czech, Danish, Dutch, English, Finnish, French, German, Greek, Hungarian, Indonesian,
+/// Italian, Japanese, Korean, Norwegian, Polish, Portuguese, Russian, Spanish, Swedish and Turkish.
 enum SpreadsheetWords {
     static let truths = Self.set(
         """
