@@ -194,6 +194,24 @@ def format22(cluster):
     pack([eu, us], "format22")
 
 
+def format25(cluster):
+    """0.22.1: three strict nodes with values of every type. The last writes, including a delete, have not reached n3."""
+    nodes = three_nodes(cluster)
+    wait_for_ballots(nodes[0])
+    client = nodes[0].client()
+    write_every_type(client)
+    change_large_values(client, range(100))
+    assert client("SET", "stale", "value") == "OK"
+    assert add_to_ledger(client) == [1] * 3
+    nodes[2].stop()
+    grow_values(client, range(200, 203))
+    assert client("DEL", "stale") == 1
+    assert client("SET", "brief", "v", "PX", 1) == "OK"
+    for node in nodes[:2]:
+        node.kill()
+    pack(nodes, "format25")
+
+
 def store(cluster):
     """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers."""
     nodes = three_nodes(cluster)
@@ -273,7 +291,7 @@ def pack(nodes, name):
 def main():
     writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
     single_nodes = {write.__name__: write for write in writers}
-    clusters = {write.__name__: write for write in (store, format21, format22)}
+    clusters = {write.__name__: write for write in (store, format21, format22, format25)}
     if len(sys.argv) != 3 or sys.argv[1] not in single_nodes | clusters:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

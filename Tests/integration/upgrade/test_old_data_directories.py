@@ -3,7 +3,7 @@
 import json
 import signal
 
-from harness import is_error, until
+from harness import is_error, served, until
 from stores import (
     BOARD_MEMBERS,
     DISK_FORMAT,
@@ -250,3 +250,23 @@ def test_format_22_regions_exchange_their_unsent_changes_and_keep_removed_increm
     add_to_member(us.client(), "removed", 2)
     eu.start()
     check_both_regions({"removed": "2", "m1": "13"})
+
+
+def test_format_25_cluster_keeps_its_values_and_its_disk_format(cluster):
+    recorded_format = disk_format(extract("format25", cluster.directory))
+    nodes = cluster(0, partitions=8)
+    for name in "n1", "n2", "n3":
+        nodes.add(data=cluster.directory / name, wait=False)
+    nodes.wait_until_healthy()
+    # After a restart, writes that change nothing may confirm the old records.
+    client = nodes[2].client()
+    assert served(lambda: client("DEL", "stale", "brief", "gone")) == 0
+    assert client("SREM", "set", "missing") == 0
+    assert client("SET", "lasting", "other", "NX") is None
+    for count, node in enumerate(nodes, 2):
+        client = node.client()
+        check_every_type(client, 203)
+        check_large_values(client, 100)
+        assert client("EXISTS", "stale", "brief") == 0
+        assert add_to_ledger(client) == [count] * 3
+    assert {disk_format(node.data) for node in nodes} == {recorded_format}, "a rollback must stay possible"
