@@ -152,26 +152,22 @@ def test_a_load_does_not_merge_into_a_key_that_a_client_has_just_created(nodes, 
     assert nodes[1].client().pipeline([("LRANGE", key, 0, -1) for key in keys]) == expected
 
 
-def test_a_restore_does_not_merge_into_an_outdated_key_that_a_client_has_just_changed(nodes, client, cluster, tmp_path):
-    keys = [f"k{number}" for number in range(40)]
+def test_a_restore_does_not_replace_an_outdated_key_that_a_client_has_just_changed(nodes, client, cluster, tmp_path):
+    store = tmp_path / "backup"
     target = cluster(1, partitions=8)[0]
     until(lambda: target.json("bucket", "show", "redis")["strict"] == "in_force", "database 0 is strict")
-    assert client.pipeline([("RPUSH", key, "first") for key in keys]) == [1] * len(keys)
-    nodes[0].gyre("backup", tmp_path / "backup")
-    target.gyre("restore", tmp_path / "backup")
-    assert client.pipeline([("RPUSH", key, "second") for key in keys]) == [2] * len(keys)
-    nodes[0].gyre("backup", tmp_path / "backup")
+
+    def back_up(member):
+        assert client.pipeline([("SADD", key, member) for key in ("busy", "idle")]) == [1, 1]
+        nodes[0].gyre("backup", store)
+
+    back_up("first")
+    target.gyre("restore", store)
+    back_up("second")
+
+    # The script holds the key's lock while the restore compares the key, and so writes before the restore does.
+    script = "for i = 1, 3e7 do end redis.call('SADD', KEYS[1], 'new') return redis.call('SMEMBERS', KEYS[1])"
     writer = target.client()
-
-    def lengths():
-        return writer.pipeline([("LLEN", key) for key in keys])
-
-    with ThreadPoolExecutor(1) as pool:
-        restoring = pool.submit(target.gyre, "restore", tmp_path / "backup", code=None)
-        # The client writes as soon as the restore has begun to replace keys.
-        while 2 not in lengths() and not restoring.done():
-            pass
-        pushed = writer.pipeline([("RPUSH", key, "new") for key in keys])
-        restoring.result()
-    assert 3 in pushed
-    assert writer.pipeline([("LRANGE", key, 0, -1) for key in keys]) == [["first", "second"][: length - 1] + ["new"] for length in pushed]
+    seen, _ = together(partial(writer, "EVAL", script, 1, "busy"), partial(target.gyre, "restore", store, code=None))
+    assert set(writer("SMEMBERS", "busy")) == set(seen)
+    assert set(writer("SMEMBERS", "idle")) == {"first", "second"}
