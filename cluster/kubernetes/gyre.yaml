@@ -122,6 +122,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A degraded node fails only this probe, because a restart does not repair a disk or a network.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
@@ -129,7 +130,7 @@ spec:
           lifecycle:
             # During this sleep, new clients are routed to other pods, and the previously restarted node receives the
             # writes that it missed. The stopping node remains a cluster member. minReadySeconds is not an alternative,
-            # because before Kubernetes 1.34 rolling updates ignore it when podManagementPolicy is Parallel.
+            # because 'kubectl drain' ignores it, as do rolling updates of Parallel pods before Kubernetes 1.34.
             preStop: { sleep: { seconds: 30 } }
           securityContext:
             allowPrivilegeEscalation: false
@@ -143,7 +144,8 @@ spec:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
       volumes:
-        # The root file system is read-only, and 'gyre import' stores a snapshot in TMPDIR.
+        # The root file system is read-only, and 'gyre import' stores a snapshot in TMPDIR. The kubelet evicts pods
+        # if the machine's disk fills up, so mount another volume if the snapshot might not fit.
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:

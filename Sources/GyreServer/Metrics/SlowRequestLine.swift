@@ -4,7 +4,8 @@ import Logging
 import NIOCore
 
 extension SlowRequest {
-    /// What a line about the request says; docs/operating/operations.md explains each word. The key is named by its token only.
+    /// What a line about the request says; docs/operating/operations.md explains the main fields.
+    /// The key is named by its token only.
     var metadata: Logger.Metadata {
         func milliseconds(_ span: TimeSpan) -> Logger.MetadataValue { "\(Double(span.nanoseconds / 1_000) / 1_000)" }
         var metadata: Logger.Metadata = [

@@ -168,7 +168,7 @@ def test_secure_component_passes_its_probes_and_accepts_a_first_user_and_the_bac
     first.execute("gyre import - --format jsonl --bucket piped", input='{"key":"k","value":"imported"}\n')
     assert first.execute("gyre get --bucket piped k").stdout.strip() == "imported"
 
-    add_user = re.search(r"kubectl exec gyre-0 -- (gyre user add .*)", (ROOT / "docs/operating/backup-schedule.md").read_text())[1]
+    add_user = re.search(r"kubectl exec gyre-0 -- (gyre user add .*)", section.partition("## Backups")[2])[1]
     secret = first.execute(f"{add_user} --json").json()["secret"]
     login = {"GYRE_TLS_CA": "/certs/ca.pem", "GYRE_USER": "backup", "GYRE_SECRET": secret}
     assert "users    2" in kubelet.run_backup({"BACKUP_DESTINATION": "/tmp/backups", **login}).stdout
