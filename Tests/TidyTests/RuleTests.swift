@@ -163,6 +163,19 @@ struct BadSample: Sendable, CustomTestStringConvertible {
         #expect(findings.map(\.line) == [8, 9])
     }
 
+    @Test func mentionsOfMissingPagesAreFound() {
+        let text = """
+            # See docs/here.md. Also (docs/here.md#part), "docs/" and https://swift.org/docs/other.
+            # See docs/here.md and docs/gone.md.
+            summary: "see docs/here.md#gone"
+            Documentation=file:/usr/share/doc/gyre/docs/gone.md
+            """
+        let findings = ManualPaths.broken(
+            in: SourceFile(path: "cluster/unit", text: text), anchors: ["docs/here.md": ["part"]],
+            exists: { ["docs/", "docs/here.md"].contains($0) })
+        #expect(findings.map(\.line) == [2, 3, 4])
+    }
+
     @Test func protocolRequirementsHaveNoBody() {
         let lines = ["    func a(b: Int) throws", "    func c()", "}", "func d() {", "}"]
         #expect(Declarations.functionLineCount(lines[0...]) == 0)

@@ -42,17 +42,25 @@ enum Project {
     static let pages =
         files(below: "docs", extension: "md")
         + ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "cluster/README.md"].compactMap(file)
+    /// Scripts, units, manifests and all other text outside the manual, except the Swift sources and tests.
+    static let otherFiles = ["Sources", "Tests", "Benchmarks", "cluster"].flatMap(paths(below:))
+        .filter { $0.hasPrefix("Benchmarks/") || !$0.hasSuffix(".swift") }
+        .filter { !$0.hasPrefix("cluster/data/") && !$0.hasPrefix("cluster/logs/") }
+        .compactMap(file)
 
     static func exists(_ path: String) -> Bool {
         FileManager.default.fileExists(atPath: self.root.appendingPathComponent(path).path)
     }
 
-    /// All files below a directory, sorted, hidden ones and build products left out.
     private static func files(below directory: String, extension suffix: String) -> [SourceFile] {
+        self.paths(below: directory).filter { $0.hasSuffix(".\(suffix)") }.compactMap(self.file)
+    }
+
+    /// All paths below a directory, sorted, hidden ones and build products left out.
+    private static func paths(below directory: String) -> [String] {
         let start = self.root.appendingPathComponent(directory).path
         let paths = FileManager.default.enumerator(atPath: start)?.compactMap { $0 as? String } ?? []
-        return paths.filter { $0.hasSuffix(".\(suffix)") && !$0.hasPrefix(".") && !$0.contains("/.") }
-            .sorted().compactMap { self.file("\(directory)/\($0)") }
+        return paths.filter { !$0.hasPrefix(".") && !$0.contains("/.") }.sorted().map { "\(directory)/\($0)" }
     }
 
     private static func file(_ path: String) -> SourceFile? {

@@ -89,6 +89,15 @@ import Testing
         expectNone(Project.pages.flatMap { Anchors.brokenLinks(in: $0, anchors: anchors) })
     }
 
+    @Test func pagesThatCodeMentionsExist() {
+        let anchors = Dictionary(uniqueKeysWithValues: Project.pages.map { ($0.path, Anchors.of($0)) })
+        #expect(Project.otherFiles.contains { $0.path == "cluster/gyre.service" })
+        // The tests of the rules name missing pages on purpose.
+        let files = (Project.sources + Project.tests + Project.otherFiles)
+            .filter { $0.path != "Tests/TidyTests/RuleTests.swift" }
+        expectNone(files.flatMap { ManualPaths.broken(in: $0, anchors: anchors, exists: Project.exists) })
+    }
+
     /// Prints every finding on a line of its own.
     private func expectNone(_ findings: [Finding], _ location: SourceLocation = #_sourceLocation) {
         for finding in findings { Issue.record("\(finding)", sourceLocation: location) }
