@@ -31,17 +31,26 @@ struct Gyre: AsyncParsableCommand {
 
             EXIT CODES
               0   Success.
-              1   The key was not found, or a check such as 'status --check' failed.
-              2   The quorum was not met, a timeout expired, or a repair was incomplete.
+              1   The key was not found, a check such as 'status --check' or
+                  'put --if-absent' failed, or an import or restore left out keys.
+              2   The quorum was not met, a timeout expired, the node was overloaded,
+                  the connection was lost, or a repair, backup or count was incomplete.
               3   The key has siblings (concurrent values), but one value was required.
-              64  The command line is invalid, or access was denied.
-              69  No node is reachable.
-              74  An I/O error occurred.
+              64  An argument or setting is invalid or too large, or access was denied.
+              69  No member of the cluster is reachable, or TLS failed.
+              74  An I/O error occurred, an input file or stored data is invalid,
+                  or the node is not allowed to rejoin its cluster.
+              130 SIGINT interrupted the command.
+              143 SIGTERM interrupted the command.
 
             FILES
             A node stores everything in its --data directory: its identity in identity.json and its data in store/. \
             To move the directory, stop the node and move all of it. Never run two nodes from copies of one \
             directory. Use 'gyre backup' for backups.
+
+            MANUAL
+            Messages refer to the manual by paths such as docs/tutorial.md. The packages install it in \
+            /usr/share/doc/gyre or /usr/local/share/doc/gyre.
 
             SHELL COMPLETION
               gyre --generate-completion-script bash >/etc/bash_completion.d/gyre

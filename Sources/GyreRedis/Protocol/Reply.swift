@@ -158,10 +158,10 @@ package struct ReplyError: Error, Sendable {
     package static func subcommand(_ arguments: Arguments) -> ReplyError {
         if let error = Subcommand.arityError(arguments) { return error }
         let name = arguments.name.uppercased()
-        let page = ["SENTINEL": "failover", "CLUSTER": "cluster-clients"][name] ?? "redis"
+        let page = name == "SENTINEL" ? "docs/using/failover.md" : "docs/reference/redis-commands.md"
         return ReplyError(
             "ERR unknown subcommand or wrong number of arguments for '\(arguments.shown(1, 64))'."
-                + " For the \(name) subcommands that Gyre supports, see docs/using/\(page).md.")
+                + " For the \(name) subcommands that Gyre supports, see \(page).")
     }
 }
 

@@ -47,7 +47,7 @@ extension RedisConnection {
         default:
             throw ReplyError(
                 "ERR unknown subcommand or wrong number of arguments for '\(command.prefix(64))'. "
-                    + "For the ACL subcommands that Gyre supports, see docs/using/redis.md.")
+                    + "For the ACL subcommands that Gyre supports, see docs/reference/redis-commands.md.")
         }
     }
 

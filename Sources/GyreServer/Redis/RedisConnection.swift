@@ -54,7 +54,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
 
     static let idleOutputBytesMax = 4 << 10
     /// Bytes that a subscriber may be behind; then its connection ends, as it would only get further behind.
-    private static let behindMax = 32 << 20
+    private static let behindBytesMax = 32 << 20
     private static let get = CommandTable.find("GET")
     private static let overloaded = {
         var bytes = ByteBuffer()
@@ -306,12 +306,12 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         let (memory, bytes) = (self.shell.memory, message.bytesExpected)
         let behind = self.output.bytes.readableBytes + context.pendingBytes + heldBytes
         let share = max(memory.most / max(1, self.shell.connections.count), Reservation.freeBytes)
-        if bytes <= memory.left ? behind <= Self.behindMax : behind + bytes <= min(share, Self.behindMax) {
+        if bytes <= memory.left ? behind <= Self.behindBytesMax : behind + bytes <= min(share, Self.behindBytesMax) {
             return true
         }
         self.shell.counters.slowReaders += 1
         self.shell.notice(
-            behind > Self.behindMax
+            behind > Self.behindBytesMax
                 ? "closed the connection of a subscriber that reads its messages too slowly"
                 : "closed a subscriber's connection because the --memory limit was reached",
             ["bytes": "\(behind)", "remote": "\(self.remote)"])

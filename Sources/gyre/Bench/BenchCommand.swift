@@ -59,7 +59,7 @@ struct BenchCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "Mix of operations to run; see the list above.")
+    @Option(help: "Mix of operations to run, as described in 'gyre help bench'.")
     var workload = BenchWorkload.mixed
     @Option(help: ArgumentHelp("Number of concurrent clients.", valueName: "count"))
     var clients = 64

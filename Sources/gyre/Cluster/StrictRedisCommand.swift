@@ -23,6 +23,10 @@ struct StrictRedisCommand: AsyncParsableCommand {
 
             A cluster of at most N nodes turns the setting on when a collection exceeds 32 MiB. It cannot be turned \
             off while such a collection depends on it.
+
+            A change requires the grant 'admin:*'. The exit code is 2 if a node that responds keeps the old value. \
+            With --json, the command prints 'notes' and the fields of the 'strict' object of 'gyre status --json', \
+            which docs/reference/http-api.md describes.
             """
     )
 

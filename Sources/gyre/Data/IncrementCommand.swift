@@ -10,6 +10,8 @@ struct IncrementCommand: AsyncParsableCommand {
         discussion: """
             A key that does not exist starts at 0. Counters are CRDTs: clients can increment one concurrently, even \
             during a network partition, and every increment is counted exactly once.
+
+            An existing key keeps its TTL. The command fails if the value is not an integer or would overflow.
             """
     )
 

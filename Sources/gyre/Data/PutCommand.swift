@@ -14,6 +14,10 @@ struct PutCommand: AsyncParsableCommand {
             context covers. With --blind, it replaces nothing and adds a sibling. On success, the command prints \
             'ok' and the causal context of the write.
 
+            If --w is below a majority and no majority responds, the command reads only W replicas and prints a \
+            warning. Values on the unreachable replicas then remain as siblings. With --r or --if-absent, the \
+            command fails instead.
+
             The argument after KEY is stored literally, even if it starts with a dash. However, if you also pass \
             options, a value that matches an option name, such as --json, is parsed as that option. To pass any key \
             and value safely, put the options first, followed by -- KEY VALUE.
