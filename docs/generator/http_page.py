@@ -28,15 +28,20 @@ def operations() -> Iterator[tuple[str, Object]]:
         yield from ((f"{method.upper()} {path}", item[method]) for method in METHODS if method in item)
 
 
+def describe(parameter: Object) -> str:
+    values = parameter["schema"].get("enum")
+    return prose(parameter["description"]) + (f" Values: {code_list(values)}." if values else "")
+
+
 def routes() -> str:
     rows: dict[str, list[tuple[str, str]]] = {}
     for route, operation in operations():
-        sentences = [prose(operation["summary"]) + "."]
+        sentences = [prose(f"{operation['summary']}. {operation.get('description', '')}".strip())]
         for item in operation.get("parameters", []):
             parameter = resolved(item)
             # Optional parameters that several routes share have their own table.
             if parameter["in"] != "path" and ("$ref" not in item or parameter.get("required")):
-                sentences.append(f"`{parameter['name']}`: {prose(parameter['description'])}")
+                sentences.append(f"`{parameter['name']}`: {describe(parameter)}")
         rows.setdefault(operation["tags"][0], []).append((f"`{route}`", "<br>".join(sentences)))
     return "\n\n".join(f"### {tag}\n\n{table(['Route', 'Description'], group)}" for tag, group in rows.items())
 
@@ -51,7 +56,7 @@ def aliases() -> str:
 
 def parameters(place: str) -> str:
     shared = [each for each in API["components"]["parameters"].values() if each["in"] == place and not each.get("required")]
-    return table(["Name", "Description"], [(f"`{each['name']}`", prose(each["description"])) for each in shared])
+    return table(["Name", "Description"], [(f"`{each['name']}`", describe(each)) for each in shared])
 
 
 def errors() -> str:
@@ -63,18 +68,24 @@ def errors() -> str:
     return table(["Status", "Meaning"], [(status, "<br>".join(sorted(meanings[status]))) for status in sorted(meanings)])
 
 
-def fields(schema: Object, prefix: str = "") -> Iterator[str]:
+def fields(schema: Object, prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Yields the path and the description of each field."""
     for name, field in schema.get("properties", {}).items():
         nested = [*fields(field, f"{prefix}{name}."), *fields(field.get("items", {}), f"{prefix}{name}[].")]
-        description = f": {prose(field['description'])}" if "description" in field else ""
-        yield from nested or [f"`{prefix}{name}`{description}"]
+        yield from nested or [(prefix + name, field.get("description", ""))]
     for variant in schema.get("oneOf", []):
         yield from fields(variant, prefix)
 
 
 def documents() -> str:
-    rows = [(name, "<br>".join(fields(schema))) for name, schema in API["components"]["schemas"].items()]
-    return table(["Document", "Fields"], [row for row in rows if row[1]])
+    rows = []
+    for name, schema in API["components"]["schemas"].items():
+        if descriptions := dict(fields(schema)):
+            lines = [code_list(field for field, text in descriptions.items() if not text)]
+            lines += [f"`{field}`: {prose(text)}" for field, text in descriptions.items() if text]
+            lines += [f"Example: `{json.dumps(example)}`" for example in schema.get("examples", [])]
+            rows.append((name, "<br>".join(filter(None, lines))))
+    return table(["Document", "Fields"], rows)
 
 
 def fill(placeholder: str) -> str:

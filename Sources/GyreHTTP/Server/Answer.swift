@@ -91,7 +91,8 @@ struct Refusal: Error {
 
     /// 404 for a path that means nothing.
     static let noRoute = Refusal(
-        .notFound, "noRoute", "no endpoint exists at this path", try: "see docs/using/http.md for the list of endpoints"
+        .notFound, "noRoute", "no endpoint exists at this path",
+        try: "see docs/reference/http-api.md for the list of endpoints"
     )
 
     /// 412.

@@ -24,6 +24,11 @@ struct BackupCommand: AsyncParsableCommand {
 
             The options --list, --verify, --keys and --get inspect existing backups. They do not create a backup or \
             connect to a cluster.
+
+            With --json, the command prints the receipt, which it also saves as receipt.json. 'consistent' tells \
+            whether the backup is one point in time, 'pause_ms' is the longest pause of writes, 'keys_fetched' counts \
+            the records read, including tombstones, and 'silent' lists the nodes that were down or failed. Use \
+            'consistent' instead of the obsolete 'keys_changed'.
             """
     )
 

@@ -190,6 +190,10 @@ struct RemoveCommand: AsyncParsableCommand {
 
             For a node that is still running, use 'gyre leave', which moves its data first. A removed node cannot \
             rejoin with its old data. To use the machine again, start it with an empty data directory.
+
+            With --json, 'partitions_lacking_replicas' counts the partitions with fewer than N complete replicas on \
+            running nodes, and 'rebuild_waiting_for' names the nodes that block the rebuild. Both are null if the \
+            status could not be read.
             """)
 
     @OptionGroup var cluster: ClusterOptions

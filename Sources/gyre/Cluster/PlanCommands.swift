@@ -13,6 +13,8 @@ struct PlanCommand: AsyncParsableCommand {
               gyre plan leave n3
               gyre plan leave n3 leave n4
               gyre plan replicas 3
+
+            With --json, 'waiting_for' lists the nodes that are down and would block the change.
             """)
 
     @OptionGroup var cluster: ClusterOptions

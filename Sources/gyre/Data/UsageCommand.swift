@@ -14,6 +14,9 @@ struct UsageCommand: AsyncParsableCommand {
 
             Redis database 0 is the bucket 'redis', and database 1 is 'redis:1'. To find the \
             largest keys, use 'gyre top'.
+
+            With --json, 'buckets' has the largest buckets, 'others' has the sum of the rest or null, and 'exact' \
+            tells whether the counts are exact.
             """
     )
 

@@ -13,6 +13,8 @@ struct JobsCommand: AsyncParsableCommand {
         discussion: """
             Lists repairs, bucket clears and flushes, data transfers for ring changes, rebuilds of lost disks, hinted \
             handoff and backups, regardless of who started them. Routine anti-entropy is not listed.
+
+            With --json, 'missing' lists the nodes that did not respond. The exit code is 0 if any node responds.
             """
     )
 

@@ -16,6 +16,8 @@ struct TopCommand: AsyncParsableCommand {
 
             Rates cover the last ten seconds across all nodes and protocols. Each node counts every request up to \
             1,000 requests per second, and uses sampling above that rate.
+
+            With --json, 'missing' lists the nodes that did not respond. The exit code is 0 if any node responds.
             """
     )
 
