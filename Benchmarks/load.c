@@ -4,7 +4,8 @@
 //
 // Each client sends all commands at once and waits for their replies. At the end of a word, :KEY is a random number below KEYS and :NEXT
 // one that counts up (the run ends at KEYS); VALUE100 is 100 random bytes; ~ is a space.
-// Prints rounds a second, the 99th percentile and the longest in milliseconds, and the number of errors.
+// Prints rounds a second, the 99th percentile and the longest in milliseconds, the number of errors, and how many of those
+// were OVERLOADED. A round with an error does not count toward the rate and the percentile.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <err.h>
@@ -17,9 +18,9 @@
 #include <unistd.h>
 
 enum { ROOM = 1 << 20, STEPS = 100000 };
-struct client { int socket; long awaited, held; double sent; char input[ROOM]; };
+struct client { int socket, failed; long awaited, held; double sent; char input[ROOM]; };
 static char *words[4096], noise[2 * ROOM];
-static long lengths[1024], commands, keys, next, errors, histogram[STEPS];
+static long lengths[1024], commands, keys, next, errors, overloaded, histogram[STEPS];
 
 static double now(void) {
     struct timespec time;
@@ -44,6 +45,7 @@ static void ask(struct client *client) {
             end = stpcpy(mempcpy(end + sprintf(end, "$%ld\r\n", count), bytes, count), "\r\n");
         }
     }
+    client->failed = 0;
     client->awaited = commands, client->sent = now();
     if (write(client->socket, output, end - output) != end - output) err(1, "write");
 }
@@ -55,7 +57,12 @@ static void listen_to(struct client *client) {
     while ((line = memchr(at, '\n', end - at))) {
         long number = atol(at + 1), body = *at == '$' && number >= 0 ? number + 2 : 0;
         if (end - line <= body) break;
-        if (*at == '-' && !errors++) warnx("%.*s", (int)(line - at), at);
+        if (*at == '-') {
+            client->failed = 1;
+            errors++;
+            if (!strncmp(at, "-OVERLOADED", 11)) overloaded++;
+            else if (errors == overloaded + 1) warnx("%.*s", (int)(line - at), at);
+        }
         client->awaited += (*at == '*' && number > 0 ? number : 0) - 1;
         at = line + 1 + body;
     }
@@ -96,11 +103,12 @@ int main(int count, char **arguments) {
             if (client->awaited > 0) continue;
             double moment = now(), took = moment - client->sent;
             if (took > longest) longest = took;
-            if (moment < until) rounds++, last = moment, histogram[took < 1 ? (long)(took * STEPS) : STEPS - 1]++;
+            if (moment < until) last = moment;
+            if (moment < until && !client->failed) rounds++, histogram[took < 1 ? (long)(took * STEPS) : STEPS - 1]++;
             if (moment < until && next < keys) ask(client); else running--;
         }
     }
     long step = 0;
     for (long seen = 0; (seen += histogram[step]) < rounds * 0.99;) step++;
-    printf("%.1f %.2f %.1f %ld\n", rounds / (last - began), step * 1e3 / STEPS, longest * 1e3, errors);
+    printf("%.1f %.2f %.1f %ld %ld\n", rounds / (last - began), step * 1e3 / STEPS, longest * 1e3, errors, overloaded);
 }

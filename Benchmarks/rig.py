@@ -49,6 +49,9 @@ class Result(NamedTuple):
     rate: float
     p99: float
     longest: float
+    errors: float
+    # How many of the errors were OVERLOADED.
+    overloaded: float
 
 
 def markdown(table: Table) -> str:
@@ -92,7 +95,10 @@ class Rig(Launcher):
         return self(count, binary=binary, wrapper=wrapper, http=None, **options)
 
     def load(self, ports: list[int], commands: str, seconds: float, keys: int = 100_000, clients: int = 64) -> Result:
+        result = self.load_allowing_errors(ports, commands, seconds, keys, clients)
+        assert not result.errors, f"{result.errors:.0f} errors, {result.overloaded:.0f} of them OVERLOADED"
+        return result
+
+    def load_allowing_errors(self, ports: list[int], commands: str, seconds: float, keys: int, clients: int) -> Result:
         words = [self.directory / "load", ",".join(map(str, ports)), clients, seconds, keys, commands]
-        *figures, errors = map(float, subprocess.check_output(list(map(str, words))).split())
-        assert not errors, f"{errors:.0f} errors"
-        return Result(*figures)
+        return Result(*map(float, subprocess.check_output(list(map(str, words))).split()))
