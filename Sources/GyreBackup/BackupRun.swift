@@ -7,7 +7,7 @@ import Synchronization
 
 /// One run of `gyre backup`. Reports its start and result to the nodes, and holds the lease of its destination.
 ///
-/// See docs/internals/backup-monitoring.md.
+/// See docs/internals/backups.md#monitoring.
 package final class BackupRun: Sendable {
     private static let renewalSeconds = 2
     /// The time that `confirmLease` leaves its caller before another backup can be admitted.

@@ -1,5 +1,5 @@
 /// The identity of a cluster, drawn at random when it is founded. Nodes with different IDs exchange nothing
-/// (docs/internals/identity.md).
+/// (docs/internals/membership.md#cluster-identity).
 package struct ClusterID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number, 1 to 2^64 − 1.
     package let rawValue: UInt64

@@ -1,4 +1,5 @@
-/// What a write does to the stored data, which decides how much of a disk's reserve it may use (docs/internals/full-disk.md).
+/// What a write does to the stored data, which decides how much of a disk's reserve it may use
+/// (docs/internals/storage.md#a-full-disk).
 package enum DiskNeed: UInt8, Comparable, Sendable {
     // On the wire; never renumber.
     /// It adds data, and is the first to be refused.

@@ -1,7 +1,8 @@
 import GyreBase
 package import NIOCore
 
-/// The part of a large collection's journal that is still stored (docs/internals/large-collections.md). Pure value.
+/// The part of a large collection's journal that is still stored (docs/internals/collections.md#large-collections).
+/// Pure value.
 package struct JournalWindow: Hashable, Sendable {
     /// The mark before the oldest entry that is stored.
     package let start: JournalMark

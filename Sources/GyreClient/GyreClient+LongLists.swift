@@ -4,7 +4,7 @@ package import GyreData
 package import GyreMessages
 import NIOCore
 
-/// Long lists for backups, import and export (docs/internals/long-lists.md).
+/// Long lists for backups, import and export (docs/internals/collections.md#long-lists).
 extension GyreClient {
     private static let (segmentTimeout, pinSeconds) = (Duration.seconds(30), 3_600 as UInt64)
 

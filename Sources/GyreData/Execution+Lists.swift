@@ -3,7 +3,8 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Long lists: their segments are read for commands, and stored before the commit that names them (docs/internals/long-lists.md).
+/// Long lists: their segments are read for commands, and stored before the commit that names them
+/// (docs/internals/collections.md#long-lists).
 extension Execution {
     /// A list that gets new references to segments.
     private struct ListChange {

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Why a command on a large collection was refused (docs/internals/large-collections.md).
+/// Why a command on a large collection was refused (docs/internals/collections.md#large-collections).
 package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
     /// It would grow beyond the limit of a strict bucket.
     case full

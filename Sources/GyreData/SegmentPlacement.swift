@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
-/// Chooses names for new segments and registries whose owners are available (docs/internals/long-lists.md).
+/// Chooses names for new segments and registries whose owners are available (docs/internals/collections.md#long-lists).
 extension Executor {
     /// How many names are tried. If none of them has a quorum, the first is used and the write reports the failure.
     private static let candidatesMax = 64

@@ -3,7 +3,8 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Deletes the segments that no list names any more; docs/internals/long-lists.md has the proof. Whatever fails waits for the next sweep.
+/// Deletes the segments that no list names any more; docs/internals/collections.md#garbage-collection-of-segments has
+/// the proof. Whatever fails waits for the next sweep.
 final class SegmentSweep {
     private static let interval = TimeSpan.seconds(10)
 

@@ -2,7 +2,7 @@ import GyreCausality
 import NIOCore
 
 /// What concurrent writes make of a stream. An entry of one side may have a lower ID than the other side's group has reached; the cursor alone
-/// would skip it (docs/internals/streams.md).
+/// would skip it (docs/internals/collections.md#streams).
 extension StreamState {
     private typealias Written = (id: EntryID, dot: Dot?)
 

@@ -2,7 +2,8 @@ import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// The collection of a stream as entries, groups, consumers and pending entries (docs/internals/streams.md). Pure value.
+/// The collection of a stream as entries, groups, consumers and pending entries
+/// (docs/internals/collections.md#streams). Pure value.
 package struct StreamState: Sendable {
     /// The size up to which consumer groups may fill it.
     package internal(set) var bytesMax = CollectionLimits.ordinary.streamBytesMax

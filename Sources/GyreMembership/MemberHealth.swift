@@ -1,4 +1,5 @@
-/// Why a running node is degraded (docs/internals/slow-nodes.md). The raw value is gossiped: never change it.
+/// Why a running node is degraded (docs/internals/membership.md#slow-nodes). The raw value is gossiped: never change
+/// it.
 package enum HealthFault: String, CaseIterable, Sendable {
     /// A disk request has been pending for several seconds.
     case stalledDisk = "stalled-disk"

@@ -6,7 +6,7 @@
 ///
 /// Departs from Merkle's trees, where a node is a hash of its children: a collision would have to be found in 64 bits
 /// of salted sums, which is enough against accidents and strangers, and not meant to be more
-/// (docs/internals/merkle.md). Pure value; 8,456 bytes in one allocation.
+/// (docs/internals/repair.md#merkle-trees). Pure value; 8,456 bytes in one allocation.
 package struct MerkleTree: Equatable, Sendable {
     /// Root, inners and leaves.
     package static let wordCount = 1 + MerkleShape.fanOut + MerkleShape.leavesPerPartition

@@ -121,7 +121,7 @@ package enum PeerMessage: Hashable, Sendable {
     indirect case traced(TraceContext, PeerMessage)
 
     /// A message with this many bytes of records or values is *long*. It travels over a connection of its own, so it may
-    /// overtake earlier messages (docs/internals/long-frames.md).
+    /// overtake earlier messages (docs/internals/wire.md#long-frames).
     package static let longBytes = 4 << 20
 
     /// The tag of a question that a trace may follow to other nodes: those that puts, gets and their forwards ask.

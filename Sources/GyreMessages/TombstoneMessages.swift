@@ -20,7 +20,8 @@ package struct TombstoneMark: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { (a.token, a.digest) < (b.token, b.digest) }
 }
 
-/// What members say to each other to collect tombstones, in this order (docs/internals/deletion.md). `round` is the leader's number.
+/// What members say to each other to collect tombstones, in this order (docs/internals/repair.md#garbage-collection).
+/// `round` is the leader's number.
 package enum TombstoneMessage: Hashable, Sendable {
     /// The leader: which tombstones do you have, from a token on? `view` is a hash of who the members are and what they own.
     case list(round: UInt64, view: UInt64, from: Token, countMax: UInt32)

@@ -30,7 +30,7 @@ package struct RingMark: Hashable, Sendable {
 }
 
 /// Who owns ranges by now, who shall next, and how far every node concerned has come
-/// (docs/internals/ring-changes.md).
+/// (docs/internals/ring.md).
 ///
 /// Version 0 means that the cluster is still forming: then the owners follow from the member records, and `base` is empty.
 /// A later version is decided once, because its proposal needs the word of every owner of the version before.

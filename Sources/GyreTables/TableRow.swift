@@ -25,7 +25,7 @@ package struct TableError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// One value of a key: a line of JSON Lines, or a row of CSV (docs/using/files.md). Pure value.
+/// One value of a key: a line of JSON Lines, or a row of CSV (docs/using/from-redis.md#json-lines-and-csv). Pure value.
 package struct TableRow: Sendable {
     /// The fields that a row may have. The first four may be in Base64.
     static let names = ["key", "value", "content_type", "metadata", "type", "expires_at", "ttl", "siblings"]

@@ -4,7 +4,7 @@ import NIOCore
 import Testing
 
 /// Clients add elements to a set under one key, by read, change, put; three replicas hear of each put a little later.
-/// The same schedule runs over `Siblings` and over a register where the last write wins (reliability.md, last line).
+/// The same schedule runs over `Siblings` and over a register where the last write wins.
 private struct SetRun {
     static let elements = 48
     static let clients = 5

@@ -2,7 +2,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/// Script processes, and what a node and such a process say to each other over two pipes (docs/internals/scripts.md).
+/// Script processes, and what a node and such a process say to each other over two pipes
+/// (docs/internals/transactions.md#scripts).
 
 /// A message is this head and `count` words in `bytes` bytes. A word is its length in 32 bits and so many bytes. All in the machine's byte order.
 struct gyre_script_head {

@@ -1,4 +1,4 @@
-/// How large the collections of a bucket may grow (docs/internals/large-collections.md). Pure value.
+/// How large the collections of a bucket may grow (docs/internals/collections.md#large-collections). Pure value.
 package struct CollectionLimits: Hashable, Sendable {
     /// The limits where concurrent writes can leave siblings, all of which must fit into one frame.
     package static let ordinary = CollectionLimits.large.withoutLarge

@@ -45,7 +45,7 @@ struct JournalEntries: Sendable {
 }
 
 /// A write to a large collection also copies the live members of the oldest entries, which the journal then drops
-/// (docs/internals/large-collections.md).
+/// (docs/internals/collections.md#large-collections).
 extension CollectionJournal {
     /// How a change to a large collection is stored.
     package enum LargeWrite: Sendable {

@@ -1,7 +1,7 @@
 import GyreBase
 import NIOCore
 
-/// Joins the fields and scores that were incremented (docs/internals/merging.md#fields-that-are-set-and-incremented).
+/// Joins the fields and scores that were incremented (docs/internals/causality.md#writing).
 extension Collection {
     /// As `join`, and each number loses what the other side has removed of it.
     mutating func joinWithNumbers(_ other: Collection) {

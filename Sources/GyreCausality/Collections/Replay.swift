@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// What a region lacks of another region's journal (docs/internals/region-replay.md).
+/// What a region lacks of another region's journal (docs/internals/regions.md#replaying-journals).
 package enum MissingEntries: Equatable, Sendable {
     /// These entries, which end the journal and may be none. Replaying them has the same result as joining the whole.
     case entries(ByteBuffer)

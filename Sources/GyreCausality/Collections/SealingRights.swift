@@ -40,7 +40,8 @@ package struct SealingTable: Sendable {
     }
 }
 
-/// Which members of a list the local region may replace with new ones (docs/internals/long-lists.md). Pure value.
+/// Which members of a list the local region may replace with new ones (docs/internals/collections.md#linked-regions).
+/// Pure value.
 ///
 /// A seal, a split and a renumbering each replace members. If two regions replaced the same member, the merge would keep
 /// both results. Each member therefore belongs to one region, and every region can tell which from the member alone.

@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// Names an object with elements of a long list (docs/internals/long-lists.md). Pure value.
+/// Names an object with elements of a long list (docs/internals/collections.md#long-lists). Pure value.
 package struct SegmentID: Hashable, Sendable {
     /// Where all segments and their registries are.
     package static let bucket = ByteBuffer(string: "gyre:list-segments")

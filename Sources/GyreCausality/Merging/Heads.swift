@@ -1,8 +1,8 @@
 package import GyreBase
 import NIOCore
 
-/// The siblings of a key in a bucket with `conflicts=lww`, read at one time by the rules of docs/internals/merging.md. Gets, listings, writes,
-/// flushes and restores all read through it. Pure value.
+/// The siblings of a key in a bucket with `conflicts=lww`, read at one time by the rules of
+/// docs/internals/causality.md#merging. Gets, listings, writes, flushes and restores all read through it. Pure value.
 package struct Heads {
     struct Head {
         let version: Version

@@ -1,7 +1,8 @@
 package import NIOCore
 
-/// Estimates how many different elements were added, in the string format of Redis (docs/internals/merging.md). A join keeps the greater of each
-/// two registers, so it is commutative, associative and idempotent. Pure value.
+/// Estimates how many different elements were added, in the string format of Redis
+/// (docs/internals/causality.md#merging). A join keeps the greater of each two registers, so it is commutative,
+/// associative and idempotent. Pure value.
 package struct HyperLogLog: Sendable {
     /// Why a string cannot be read.
     package enum Flaw: Error { case otherString, damaged }

@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// The three dates by which a version meets its siblings (docs/internals/merging.md). Pure value.
+/// The three dates by which a version meets its siblings (docs/internals/causality.md#merging). Pure value.
 struct Life {
     /// That of the latest `SET` or addition.
     var date: HybridTime

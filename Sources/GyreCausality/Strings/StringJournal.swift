@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// A string as far as its journal has been read (docs/internals/large-strings.md).
+/// A string as far as its journal has been read (docs/internals/collections.md#large-strings).
 ///
 /// The first entry is the whole string. Each further entry has the length after one write, and the byte ranges that the
 /// write changed. Pure value.

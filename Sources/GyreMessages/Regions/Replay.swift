@@ -1,7 +1,8 @@
 package import GyreBase
 package import GyreCausality
 
-/// What a node asks of its executor for a collection that several regions write (docs/internals/region-replay.md).
+/// What a node asks of its executor for a collection that several regions write
+/// (docs/internals/regions.md#replaying-journals).
 package struct ReplayRequest: Sendable {
     /// What is done under the key's lock.
     package enum Action: Sendable {

@@ -2,7 +2,8 @@ package import GyreBase
 
 /// One fact about strict keys that all nodes of a cluster store. Linked regions do not share these records.
 ///
-/// The state is a counter that only grows, so the merge keeps the larger one (docs/internals/buckets.md).
+/// The state is a counter that only grows, so the merge keeps the larger one
+/// (docs/internals/strict-keys.md#bucket-properties).
 package struct StrictnessRecord: Hashable, Sendable {
     /// The subject of a record.
     package enum Name: Hashable, Comparable, Sendable {

@@ -5,7 +5,8 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Buckets: what clients ask and change, and how the changes reach every node (docs/internals/buckets.md).
+/// Buckets: what clients ask and change, and how the changes reach every node
+/// (docs/internals/strict-keys.md#bucket-properties).
 extension Node {
     /// What buckets do differently, as this node knows it.
     package var bucketTable: BucketTable { self.buckets.table }

@@ -4,7 +4,8 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// Collecting tombstones, the side that leads: the member with the lowest identity (docs/internals/deletion.md).
+/// Collecting tombstones, the side that leads: the member with the lowest identity
+/// (docs/internals/repair.md#garbage-collection).
 ///
 /// A tombstone may go when no copy of an older version can exist anywhere. No clock says so; everybody is asked.
 extension Node {

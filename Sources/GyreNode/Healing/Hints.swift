@@ -4,7 +4,8 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Hinted handoff: keeping what a node misses, and bringing it home (Dynamo §4.6; docs/internals/hinted-handoff.md).
+/// Hinted handoff: keeping what a node misses, and bringing it home (Dynamo §4.6;
+/// docs/internals/repair.md#hinted-handoff).
 ///
 /// A hint is durable before it counts, goes to its owner or, when that is none any more, to the owners of today, and is
 /// dropped only after they have it on their disks (invariant 10). When the limit is reached new hints are refused and no

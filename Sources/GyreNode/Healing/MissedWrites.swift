@@ -2,7 +2,8 @@ package import GyreBase
 import GyreMessages
 package import NIOCore
 
-/// The partitions in which other owners have missed writes that no hint covers (docs/internals/hinted-handoff.md). Pure value.
+/// The partitions in which other owners have missed writes that no hint covers
+/// (docs/internals/repair.md#writes-that-no-hint-covers). Pure value.
 ///
 /// A partition stays here until a comparison has succeeded that began after the last missed write.
 package struct MissedWrites: Sendable {

@@ -39,7 +39,7 @@ struct LatencyTrend {
 }
 
 /// Slows the copying of partitions while this node's clients wait longer than usual
-/// (docs/internals/ring-changes.md). Pure value.
+/// (docs/internals/ring.md). Pure value.
 ///
 /// Invariant: no page has to wait longer than `delayMax`, so a transfer never stops.
 struct TransferThrottle {

@@ -5,7 +5,7 @@ import GyreStorage
 import NIOCore
 
 /// The hash trees: following every change, building what a crash took, reading everything through now and then
-/// (docs/internals/anti-entropy.md).
+/// (docs/internals/repair.md#merkle-trees).
 extension Node {
     /// A write changed the record of an object here. Told in the order in which the store changed.
     mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {

@@ -15,7 +15,8 @@ package struct NodeHealth: Hashable, Sendable {
     }
 }
 
-/// The symptoms from which a node judges its own health (docs/internals/slow-nodes.md). A value inside the node.
+/// The symptoms from which a node judges its own health (docs/internals/membership.md#slow-nodes). A value inside the
+/// node.
 struct HealthMonitor {
     static let reviewInterval = TimeSpan.milliseconds(100)
     /// A longer time between two steps means that the process did not run.

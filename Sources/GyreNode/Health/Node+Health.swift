@@ -3,7 +3,8 @@ import GyreMembership
 import GyreRing
 import GyreStorage
 
-/// How a node judges and reports its own health, and reacts to that of its peers (docs/internals/slow-nodes.md).
+/// How a node judges and reports its own health, and reacts to that of its peers
+/// (docs/internals/membership.md#slow-nodes).
 extension Node {
     /// A peer's last request or report counts for this long.
     private static let reportMemory = TimeSpan.seconds(2)

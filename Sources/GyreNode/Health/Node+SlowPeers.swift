@@ -19,7 +19,7 @@ enum ProbeTag {
     }
 }
 
-/// How a node measures its peers, and which of them it asks last (docs/internals/slow-nodes.md).
+/// How a node measures its peers, and which of them it asks last (docs/internals/membership.md#slow-nodes).
 extension Node {
     private static let probeInterval = TimeSpan.milliseconds(250)
     /// Larger records are not timed, because they are slow at any peer.

@@ -69,7 +69,8 @@ struct WatchedPeer {
     }
 }
 
-/// Finds the peers that are much slower than the others (docs/internals/slow-nodes.md). A value inside the node.
+/// Finds the peers that are much slower than the others (docs/internals/membership.md#slow-nodes). A value inside the
+/// node.
 struct PeerWatch {
     /// A request is late if it takes longer than this, and longer than `lateFactor` times the median of the other peers.
     static let lateLeast: Int64 = 50_000_000

@@ -1,6 +1,7 @@
 import GyreBase
 
-/// Times a sample of the reads or of the writes that a node sends to one peer (docs/internals/slow-nodes.md).
+/// Times a sample of the reads or of the writes that a node sends to one peer
+/// (docs/internals/membership.md#slow-nodes).
 ///
 /// All spans are in nanoseconds.
 struct RequestTimer {

@@ -17,7 +17,7 @@ package struct ForeignStoreError: Error, Equatable, Sendable, CustomStringConver
     }
 }
 
-/// The cluster to which a node belongs (docs/internals/identity.md).
+/// The cluster to which a node belongs (docs/internals/membership.md#cluster-identity).
 struct ClusterIdentity {
     /// The ID that is synced in the data directory.
     var id: ClusterID?

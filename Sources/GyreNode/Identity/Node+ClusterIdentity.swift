@@ -3,7 +3,7 @@ package import GyreMembership
 package import GyreMessages
 import GyreRing
 
-/// How a node gets its cluster ID, and which peers it talks to (docs/internals/identity.md).
+/// How a node gets its cluster ID, and which peers it talks to (docs/internals/membership.md#cluster-identity).
 ///
 /// A peer connection carries messages one way, so only the dialling node checks. Its shell delivers `NodeInput.welcomed`, and
 /// then opens the link unless `mismatch(with:)` objects.

@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// The owner's side of locking an object for one node at a time (docs/internals/conditional-writes.md).
+/// The owner's side of locking an object for one node at a time (docs/internals/strict-keys.md#locks).
 extension Node {
     /// A peer wants to be the only one that changes an object, is done with it, or answers the same wish of this node.
     mutating func onLockMessage(from node: NodeID, _ message: LockMessage) {

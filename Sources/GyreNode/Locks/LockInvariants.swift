@@ -1,6 +1,6 @@
 import GyreBase
 
-/// The invariants of locks (docs/internals/conditional-writes.md).
+/// The invariants of locks (docs/internals/strict-keys.md#locks).
 extension Node {
     mutating func checkLockInvariants() throws(InvariantViolation) {
         try requireTotal("locks by request", self.locks.tags.count, recounted: self.locks.count)

@@ -10,7 +10,7 @@ struct LockRenewal {
     var missing: [NodeID]
 }
 
-/// Locking an object for longer than one lease (docs/internals/conditional-writes.md).
+/// Locking an object for longer than one lease (docs/internals/strict-keys.md#locks-in-available-mode).
 extension Node {
     /// For how long the object that was read under `id` may still be written; zero when it is not locked.
     package mutating func leaseLeft(of id: RequestID, at now: Instant) -> TimeSpan {

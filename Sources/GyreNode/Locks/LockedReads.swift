@@ -5,7 +5,7 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Reading an object that its owners hold (docs/internals/conditional-writes.md).
+/// Reading an object that its owners hold (docs/internals/strict-keys.md#locks).
 extension Node {
     /// Lets fallbacks make up for owners that cannot be read, as they do for a get. False where there are too few readers even so.
     mutating func chooseReaders(_ index: Int, among owners: [NodeID]) -> Bool {

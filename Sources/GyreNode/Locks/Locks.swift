@@ -6,7 +6,7 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Reading an object and then writing it as one step (docs/internals/conditional-writes.md).
+/// Reading an object and then writing it as one step (docs/internals/strict-keys.md#locks).
 ///
 /// The object is locked at so many owners that any two holders share one, and it is read once all of them lock it. So it makes no
 /// difference who coordinates, who can reach whom, and which owner was away.

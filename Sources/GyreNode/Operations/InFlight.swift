@@ -147,7 +147,8 @@ extension Node {
 
     /// The tags of the operations that may still send or store a record that was read or received before now.
     ///
-    /// A tombstone round waits for all of them before this node sends its marker (docs/internals/deletion.md).
+    /// A tombstone round waits for all of them before this node sends its marker
+    /// (docs/internals/repair.md#garbage-collection).
     var tagsHoldingRecords: [UInt64] { OperationKind.allCases.flatMap { self.tagsHoldingRecords(of: $0) } }
 
     private func tagsHoldingRecords(of kind: OperationKind) -> [UInt64] {
@@ -193,7 +194,7 @@ extension Node {
 
     /// Whether an operation still relies on owners that it chose under an earlier state of the ring.
     ///
-    /// This node takes no step of a ring change until this is false (docs/internals/ring-changes.md).
+    /// This node takes no step of a ring change until this is false (docs/internals/ring.md).
     var usesEarlierRing: Bool { OperationKind.allCases.contains { self.usesEarlierRing($0) } }
 
     private func usesEarlierRing(_ kind: OperationKind) -> Bool {

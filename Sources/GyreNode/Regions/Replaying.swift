@@ -25,7 +25,8 @@ struct PendingReplay {
     }
 }
 
-/// Decides which received journals the executor merges into the local journal (docs/internals/region-replay.md).
+/// Decides which received journals the executor merges into the local journal
+/// (docs/internals/regions.md#replaying-journals).
 extension Node {
     /// The record, if it is a journal that may be replayed.
     mutating func replayableJournal(in item: Inbox.Item) -> Siblings? {

@@ -12,7 +12,7 @@ struct ShipmentCheck {
 }
 
 /// Keeps a write that a higher ballot may still drop away from regions that would build on it
-/// (docs/internals/region-replay.md).
+/// (docs/internals/regions.md#replaying-journals).
 extension Node {
     /// Begins a strict get if the record has a collection that a ballot of this cluster can drop. Returns whether it has.
     mutating func beginCheck(of record: ByteBuffer, _ shipment: Shipment, for remote: RemoteRegion) -> Bool {

@@ -5,7 +5,8 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Clearing buckets: everything that had been written by a moment is deleted, and keys that are set or created meanwhile stay (docs/internals/clearing.md).
+/// Clearing buckets: everything that had been written by a moment is deleted, and keys that are set or created
+/// meanwhile stay (docs/internals/repair.md#clearing-a-bucket).
 ///
 /// Stateless, as listings are: a client gets the moment first, and then asks for page after page, of any node. A page is done by an owner
 /// of its first partition, as many ordinary deletes at the same time.

@@ -5,7 +5,8 @@ import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// Where siblings merge by the six rules, and the writes that are made from a read (docs/internals/merging.md).
+/// Where siblings merge by the six rules, and the writes that are made from a read
+/// (docs/internals/causality.md#merging).
 extension Node {
     /// Whether the siblings of that bucket are read as `Heads`.
     package mutating func mergesByRules(in bucket: ByteBuffer) -> Bool {

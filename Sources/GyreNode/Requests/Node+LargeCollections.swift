@@ -3,7 +3,7 @@ package import GyreCausality
 import GyreMessages
 package import NIOCore
 
-/// Where collections may be large (docs/internals/large-collections.md).
+/// Where collections may be large (docs/internals/collections.md#large-collections).
 extension Node {
     /// The limits of the collections in a bucket. Two large siblings would not fit into a frame, so the higher limit
     /// applies only where writes leave no siblings.

@@ -4,7 +4,7 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// Requests that arrive before a node has connected to its peers (docs/internals/node.md).
+/// Requests that arrive before a node has connected to its peers (docs/ARCHITECTURE.md#the-node).
 extension Node {
     /// Begins a request from a client or a peer, or queues it until the nodes that it needs are connected.
     mutating func receive(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) {

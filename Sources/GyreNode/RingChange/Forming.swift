@@ -16,7 +16,7 @@ struct EarlyRequest {
     let deadline: Instant
 }
 
-/// How a cluster begins (docs/internals/ring-changes.md).
+/// How a cluster begins (docs/internals/ring.md#forming-a-cluster).
 ///
 /// Until the initial members agree, ranges follow from the members as nodes meet, and nobody brings what is in them along: whoever took a
 /// write then could not promise that a read finds it. So clients wait until the first ring is committed. By then every founder has the cluster ID.

@@ -2,7 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreRing
 
-/// The rules of a ring change for partitions that have a removed owner (docs/internals/ring-changes.md).
+/// The rules of a ring change for partitions that have a removed owner (docs/internals/ring.md).
 ///
 /// A future owner that is removed before it has synced still displaces a previous owner. That node keeps the partition
 /// until the ring has no removed owner, and may be the only one that has an acknowledged write.

@@ -3,7 +3,8 @@ import GyreMembership
 import GyreMessages
 import GyreRing
 
-/// An operator wants another N (docs/internals/ring-changes.md). An owner proposes it at once, and from there it is a change like any other.
+/// An operator wants another N (docs/internals/ring.md). An owner proposes it at once, and from there it is a change
+/// like any other.
 extension Node {
     /// What this node says for N in a handshake.
     package var handshakeReplicas: UInt8 {

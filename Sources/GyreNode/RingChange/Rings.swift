@@ -5,7 +5,7 @@ package import GyreRing
 import GyreStorage
 import NIOCore
 
-/// The ring as it is and as it changes (docs/internals/ring-changes.md).
+/// The ring as it is and as it changes (docs/internals/ring.md).
 ///
 /// What a node says about itself is on its disk before anybody hears it, so that no crash takes a word back. The ring in
 /// force changes only with what is on the disk.

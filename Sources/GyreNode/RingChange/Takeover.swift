@@ -52,7 +52,7 @@ struct Takeover {
     }
 }
 
-/// A new disk under the name of a dead node (docs/internals/ring-changes.md): it has the place of the dead one once
+/// A new disk under the name of a dead node (docs/internals/ring.md): it has the place of the dead one once
 /// that has been dead for long enough, as if the store alone had been lost. If the old node comes back before the new
 /// disk is whole, it keeps its place. The place of a node that has the last copy of something is an operator's to give.
 extension Node {

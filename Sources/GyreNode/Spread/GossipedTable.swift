@@ -19,7 +19,8 @@ protocol GossipedRecords: Sendable {
     mutating func merge(sorted news: [Record]) -> Bool
 }
 
-/// How a table that all nodes keep gets from one to all (docs/internals/buckets.md). Says what is to be written and told; the node does it.
+/// How a table that all nodes keep gets from one to all (docs/internals/strict-keys.md#bucket-properties). Says what is
+/// to be written and told; the node does it.
 ///
 /// A change is told to nobody, its client included, before it is durable here: otherwise a crash could make this node give the same version
 /// to another change.

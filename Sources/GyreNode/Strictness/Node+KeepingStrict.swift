@@ -5,7 +5,7 @@ import GyreRing
 package import NIOCore
 
 /// Keeps the buckets of large collections strict, because these collections are read-only elsewhere
-/// (docs/internals/large-collections.md).
+/// (docs/internals/collections.md#large-collections).
 ///
 /// The setting `strict-redis` is used instead of `sloppy=off` for three reasons. A joining node receives it before the
 /// ring, it cannot overwrite a concurrent change of the bucket's properties, and it also covers the segments of long

@@ -4,7 +4,8 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// The `strict-redis` setting, and the replication of the records that store it (docs/internals/buckets.md).
+/// The `strict-redis` setting, and the replication of the records that store it
+/// (docs/internals/strict-keys.md#strict-buckets).
 extension Node {
     /// Whether Redis databases default to `sloppy=off`.
     package var isRedisStrict: Bool { self.strictness.isRedisStrict }

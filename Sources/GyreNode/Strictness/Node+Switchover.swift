@@ -5,7 +5,7 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// How the strict guarantee of a bucket begins and ends (docs/internals/buckets.md).
+/// How the strict guarantee of a bucket begins and ends (docs/internals/strict-keys.md#strict-buckets).
 ///
 /// A write without a ballot may have reached only a few owners, or only fallbacks. The guarantee therefore begins after three steps
 /// that all members take together: such writes end, hints are delivered, and the owners compare their partitions. No node leads.

@@ -1,7 +1,7 @@
 import GyreBase
 import GyreMessages
 
-/// How a transaction does without slow owners (docs/internals/slow-nodes.md). They get its records as hints.
+/// How a transaction does without slow owners (docs/internals/membership.md#slow-nodes). They get its records as hints.
 extension Node {
     /// After a transaction has needed an owner that it had left out, none are left out for this long.
     private static let inclusionTime = TimeSpan.seconds(1)

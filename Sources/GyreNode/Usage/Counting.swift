@@ -26,7 +26,7 @@ struct UsageState {
     init(shape: MerkleShape) { self.table = UsageTable(shape: shape) }
 }
 
-/// Keeping the counts of keys true, and telling them (docs/internals/usage.md).
+/// Keeping the counts of keys true, and telling them (docs/internals/storage.md#counting-keys).
 extension Node {
     /// A scan for a partition whose counts are not known; nil when none is due.
     func usageScan() -> TreeState.Scan? {

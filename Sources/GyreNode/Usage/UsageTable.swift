@@ -2,8 +2,8 @@ import GyreBase
 import GyreMerkle
 import GyreStorage
 
-/// Keys and bytes of each bucket in each partition (docs/internals/usage.md). It follows changes and scans in the same order as the hash
-/// trees do. Pure value with one owner.
+/// Keys and bytes of each bucket in each partition (docs/internals/storage.md#counting-keys). It follows changes and
+/// scans in the same order as the hash trees do. Pure value with one owner.
 ///
 /// A key that expires is counted until a look at the index of endings has passed it. Invariant: a record of one version counts as a key
 /// exactly if it lies at `place` or behind it in that index, or not in it at all; none of those ends before `soonest`.

@@ -2,7 +2,7 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// The commands with which Redis Cluster clients discover the nodes (docs/using/cluster-clients.md).
+/// The commands with which Redis Cluster clients discover the nodes (docs/using/failover.md#redis-cluster-clients).
 enum ClusterCommands {
     static let cluster = Command.client("cluster", arity: -2, .container, run: Self.run)
 

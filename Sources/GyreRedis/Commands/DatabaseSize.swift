@@ -3,7 +3,8 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// One `DBSIZE`: adds up what the owners of each partition have counted, where R of them agree (docs/internals/usage.md).
+/// One `DBSIZE`: adds up what the owners of each partition have counted, where R of them agree
+/// (docs/internals/storage.md#counting-keys).
 final class DatabaseSize {
     /// What the owners have settled.
     struct Sum {

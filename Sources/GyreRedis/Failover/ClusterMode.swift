@@ -37,7 +37,7 @@ struct ClusterSession {
 /// Cluster clients send `SCAN`, `KEYS` and `DBSIZE` to every node that they know. One node answers for the whole
 /// database, and the others report no keys. If the pattern has a hash tag, that is the node of the tag's slot.
 /// Otherwise it is the *listing node*, which has slot 0. It has held slots longest, so a client with an outdated map
-/// knows it too (docs/internals/cluster-mode.md).
+/// knows it too (docs/internals/messaging.md#cluster-mode).
 final class ClusterMode {
     /// Client libraries react to this error code by requesting the slot map again.
     static let noQuorum = ReplyError(

@@ -19,7 +19,7 @@ extension [Offer] {
     }
 }
 
-/// Assigns the hash slots of Redis Cluster to nodes (docs/internals/cluster-mode.md). Pure value.
+/// Assigns the hash slots of Redis Cluster to nodes (docs/internals/messaging.md#cluster-mode). Pure value.
 ///
 /// Blocks of slots are assigned by rendezvous hashing, so nodes that know the same holders compute the same map, and a
 /// node that comes or goes moves only its own slots.

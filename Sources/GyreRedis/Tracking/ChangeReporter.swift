@@ -3,7 +3,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Reports what happens on this node to the nodes that have tracking clients (docs/internals/tracking.md).
+/// Reports what happens on this node to the nodes that have tracking clients (docs/internals/messaging.md#tracking).
 final class ChangeReporter {
     /// The reports to one peer.
     private struct Stream {

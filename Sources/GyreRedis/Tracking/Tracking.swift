@@ -5,7 +5,7 @@ import GyreMessages
 import NIOCore
 
 /// Client-side caching on a node with tracking clients: it receives the reports of all nodes, and decides what to
-/// invalidate (docs/internals/tracking.md).
+/// invalidate (docs/internals/messaging.md#tracking).
 final class Tracking {
     /// A moment in the sequence of reports.
     struct Position {

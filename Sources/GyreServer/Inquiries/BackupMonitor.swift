@@ -7,7 +7,7 @@ import GyreMessages
 import Logging
 import NIOCore
 
-/// Keeps the node's records and leases of backups in `backups.json` (docs/internals/backup-monitoring.md).
+/// Keeps the node's records and leases of backups in `backups.json` (docs/internals/backups.md#monitoring).
 ///
 /// Confined to the shell's loop.
 final class BackupMonitor {

@@ -5,7 +5,7 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// Refuses changes after which a large collection would be read-only (docs/internals/large-collections.md).
+/// Refuses changes after which a large collection would be read-only (docs/internals/collections.md#large-collections).
 ///
 /// A member that does not answer in time is ignored. Other owners have its keys, and an operator may need to lower a
 /// quorum precisely because nodes are down.

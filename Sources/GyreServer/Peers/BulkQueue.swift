@@ -5,7 +5,7 @@ import NIOCore
 /// The long messages for one peer, and the short ones that must not overtake them. Pure value.
 ///
 /// A short message waits if it concerns the same key or transaction as an earlier message that the peer has not read yet. A
-/// marker waits for all earlier messages. See docs/internals/long-frames.md for the reasons.
+/// marker waits for all earlier messages. See docs/internals/wire.md#long-frames for the reasons.
 struct BulkQueue {
     private enum Subject: Hashable {
         case key(ObjectName)

@@ -5,7 +5,8 @@ import GyreRedis
 import Logging
 import NIOCore
 
-/// Receives the pipeline of a client that reads no reply until it has sent all commands (docs/internals/pipelines.md).
+/// Receives the pipeline of a client that reads no reply until it has sent all commands
+/// (docs/internals/transactions.md#pipelines).
 extension RedisConnection {
     /// The state of a connection whose backlog has exceeded its limit. Such a connection runs no further command.
     final class Overflow {

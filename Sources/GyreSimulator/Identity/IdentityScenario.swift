@@ -1,4 +1,4 @@
-/// The situation that a run of the family `addresses` sets up (docs/internals/simulator.md).
+/// The situation that a run of the family `addresses` sets up (docs/internals/testing.md#the-simulator).
 enum IdentityScenario: String, CaseIterable {
     /// Two clusters, whose nodes stop and start at each other's addresses. One node may lose its store.
     case swappedAddresses

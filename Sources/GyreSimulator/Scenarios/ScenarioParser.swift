@@ -196,7 +196,7 @@ struct ScenarioWords {
         case "moment": return .moment(via: try self.node(after: "via"))
         case "clear": return .clear(via: try self.node(after: "via"))
         case "ring": return .ring(at: try self.node(after: "at"))
-        default: throw self.wrong("unknown command '\(verb)'; see docs/internals/simulator.md for the list")
+        default: throw self.wrong("unknown command '\(verb)'; see docs/internals/testing.md#scenarios-and-schedules")
         }
     }
 

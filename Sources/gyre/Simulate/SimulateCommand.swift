@@ -70,7 +70,7 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(
         help: """
             With --scenario: name of a node to crash. The scenario is repeated many times, and the node crashes at a \
-            different point each time. See docs/internals/simulator.md.
+            different point each time. See docs/internals/testing.md.
             """
     )
     var crash: String?

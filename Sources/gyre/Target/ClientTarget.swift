@@ -2,7 +2,7 @@ import Glibc
 import GyreClient
 import GyreMembership
 
-/// Whom a command asks, and as who (docs/using/connecting.md). Pure value.
+/// Whom a command asks, and as who (docs/operating/configuration.md#connect-with-the-gyre-command). Pure value.
 struct ClientTarget {
     /// How the node of this machine may be asked when no node is named.
     enum LocalWay {

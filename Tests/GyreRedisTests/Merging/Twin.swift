@@ -63,7 +63,8 @@ enum Edit {
     }
 }
 
-/// The specification of docs/internals/merging.md: it keeps every write with the set of those that it had seen, and has no sums and no vectors.
+/// The specification of docs/internals/causality.md#merging: it keeps every write with the set of those that it had
+/// seen, and has no sums and no vectors.
 struct Twin {
     private struct Write {
         let edit: Edit

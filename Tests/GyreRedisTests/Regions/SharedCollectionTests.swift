@@ -4,7 +4,7 @@ import GyreSimulator
 import GyreStorage
 import Testing
 
-/// Collections that several regions write (docs/internals/region-replay.md).
+/// Collections that several regions write (docs/internals/regions.md#replaying-journals).
 struct SharedCollectionTests {
     /// Regions that have a sorted set `z` of 100 kB, in which each has incremented `hot` at the same time.
     private static func diverged(_ nodes: [Int]) throws -> LinkedRegions {

@@ -2,7 +2,7 @@ import GyreBase
 import GyreSimulator
 import Testing
 
-/// What the readers of a stream see if two regions add entries to it (docs/using/streams.md).
+/// What the readers of a stream see if two regions add entries to it (docs/using/redis.md#late-entries).
 struct SharedStreamTests {
     private static let entryCount = 20
 

@@ -1,4 +1,4 @@
-"""Records of several MiB travel between nodes over a second connection, as docs/internals/long-frames.md describes."""
+"""Records of several MiB travel between nodes over a second connection, as docs/internals/wire.md#long-frames describes."""
 
 import os
 import signal

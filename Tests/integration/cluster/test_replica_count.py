@@ -1,4 +1,4 @@
-"""The number of replicas, N, changes as docs/operating/replicas.md describes, while clients write and nodes are killed."""
+"""The number of replicas, N, changes as docs/operating/members.md describes, while clients write and nodes are killed."""
 
 import contextlib
 import json

@@ -106,7 +106,7 @@ ROUTES = {
 
 
 def assert_memory_is_bounded(node, idle):
-    # Three times the budget, as in docs/operating/sizing.md, and room for the caches and the store's buffers.
+    # Three times the budget, as in docs/operating/install.md#memory, and room for the caches and the store's buffers.
     assert node.memory_bytes("VmHWM") - idle < 3 * MEMORY + (128 << 20)
 
 

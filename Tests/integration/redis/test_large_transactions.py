@@ -44,7 +44,8 @@ def test_large_transactions_are_atomic_or_refused_in_bounded_memory(cluster):
         found = served(partial(reader, "EXISTS", *keys(number)))
         assert found in KEYS_AFTER.get(str(reply).split()[0], []), f"{found} of {KEYS} keys are there after {reply!r}"
     assert set(replies) != {"OK"}, "the crowd is too small to reach the limit"
-    # Three times the budget, as in docs/operating/sizing.md, and room for the caches and the store's buffers, which do not shrink with it.
+    # Three times the budget, as in docs/operating/install.md#memory, and room for the caches and the store's buffers,
+    # which do not shrink with it.
     assert grown < 3 * MEMORY + (128 << 20), "the memory is not bounded"
     for number, node in enumerate(nodes):
         assert (reply := transact(node.client(), number)) == "OK", f"after the crowd: {reply}"

@@ -17,7 +17,7 @@ import pytest
 from harness import encoded, is_error, together, until
 
 MEMORY = 256 << 20
-# Three times the budget, as in docs/operating/sizing.md, and room for the caches and the store's buffers.
+# Three times the budget, as in docs/operating/install.md#memory, and room for the caches and the store's buffers.
 PEAK_MOST = 3 * MEMORY + (128 << 20)
 STALL_MOST = 3
 ARGUMENTS, KEYS, SCRIPT_ARGUMENTS, MEMBERS = 65_536, 16_383, 7_000, 5_000

@@ -1,4 +1,4 @@
-"""Collections above 32 MiB in strict databases, as docs/internals/large-collections.md describes them."""
+"""Collections above 32 MiB in strict databases, as docs/internals/collections.md#large-collections describes them."""
 
 import contextlib
 import itertools
