@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 import GyreSystem
+import NIOCore
 
 /// The client judges expiries by the cluster's time, because the clock of its own machine may be wrong.
 extension GyreClient {
@@ -29,5 +30,14 @@ extension StatusReport {
     /// The cluster's time when the report was made.
     var clusterTime: WallTime? {
         self.counters.first { $0.name == Self.clusterClock }.map { WallTime(milliseconds: $0.value) }
+    }
+}
+
+extension WallTime {
+    /// The time at the start of a read, if this is the present time. Hash fields are judged by it, because a field that
+    /// expires later may have received a new TTL since it was read.
+    func rewound(to start: NIODeadline) -> WallTime {
+        let elapsed = UInt64(clamping: (NIODeadline.now() - start).nanoseconds / 1_000_000)
+        return WallTime(milliseconds: self.milliseconds - min(self.milliseconds, elapsed))
     }
 }

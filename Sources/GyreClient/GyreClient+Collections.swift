@@ -2,6 +2,7 @@ package import GyreBase
 import GyreCausality
 import GyreData
 import GyreMessages
+import NIOCore
 
 /// Collections: values whose members merge one by one, so that nothing is lost where several change them at the same time.
 extension GyreClient {
@@ -46,8 +47,11 @@ extension GyreClient {
 
     /// Reads the key of a counter or a collection, without a lock.
     func read(_ name: ObjectName, reads: ReplicaCount, _ timeout: Duration?) async throws(GyreError) -> KeyState {
+        let began = NIODeadline.now()
         let response = try await self.call(.get(GetRequest(name: name, reads: reads.size)), timeout: timeout)
         let now = try await self.expiryTime(for: response, timeout: timeout)
-        return try GyreError.on { () throws(Failure) in try KeyState(response, name, at: now) }
+        return try GyreError.on { () throws(Failure) in
+            try KeyState(response, name, at: now, fieldsAt: now.rewound(to: began))
+        }
     }
 }

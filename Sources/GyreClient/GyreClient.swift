@@ -179,11 +179,12 @@ public final class GyreClient: Sendable {
     package func getWithMembers(
         _ name: ObjectName, options: GetOptions
     ) async throws(GyreError) -> (result: GetResult, collection: StoredCollection?, now: WallTime) {
+        let began = NIODeadline.now()
         let (result, response) = try await self.getWithRecord(name, options)
         let now = try await self.expiryTime(for: response, timeout: options.timeout)
         guard !options.headOnly, case .found(let record) = response, let siblings = try? Siblings(encoded: record)
         else { return (result, nil, now) }
-        return (result, StoredCollection(shown: siblings, at: now.milliseconds), now)
+        return (result, StoredCollection(shown: siblings, at: now.rewound(to: began).milliseconds), now)
     }
 
     /// A get, with the response that it was made from.
@@ -296,7 +297,8 @@ public final class GyreClient: Sendable {
             let (context, versions) = try Self.found(read.value)
             // A write that follows the read carries the old contents forward, outside this context. A put hides that
             // write by its timestamp, but a delete does not, and a collection may be too large to remain as a sibling.
-            let mustReplaceAll = versions.contains { isDelete || $0.collectionKind != nil }
+            // A delete must also remove a failed write that this read has missed and the locked read finds.
+            let mustReplaceAll = isDelete || versions.contains { $0.collectionKind != nil }
             guard mustReplaceAll, !read.readBelowQuorum else { return (.given(context), read.readBelowQuorum) }
             let bucket = try await self.bucket(of: name, within: time)
             let isStrict = bucket.isStrict(writes: quorums.writes.size, primaryWrites: primaryWrites.size)

@@ -125,6 +125,10 @@ final class CollectionCache {
         var before = self.known[name]?.journal
         var get = get
         get.journal = before?.mark ?? .start
+        let isStrictGet = lock == nil && sender == nil && self.store.usesBallots(in: name.bucket)
+        let fieldsAt = isStrictGet ? self.store.clusterTime : nil
+        if isStrictGet, before?.collection?.all.hasExpiringMembers ?? false { get.hasExpiringFields = true }
+        let then = isStrictGet && !get.hasExpiringFields ? self.repeatingForExpiringFields(get, then: then) : then
         self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { response in
             if case .found(let record) = response, let large = Siblings.largeJournal(in: record),
                 large.bytesMissing > 0, before?.collection?.isContinued(by: large) != true
@@ -136,7 +140,7 @@ final class CollectionCache {
                     $0.collectionKind != nil || $0.isStringJournal
                 }) ?? false
             {
-                return self.load(record, get, from: before.take(), then: then)
+                return self.load(record, get, from: before.take(), fieldsAt: fieldsAt, then: then)
             }
             if let old = before?.collection, case .found(let record) = response, old.all.bytes > Self.quickBytes,
                 Siblings(journal: record)?.versions.first?.journal?.name != old.mark.name
@@ -144,7 +148,7 @@ final class CollectionCache {
                 self.discard(old)
             }
             do throws(Failure) {
-                var key = try KeyState(response, name, at: self.store.clusterTime) { version in
+                var key = try KeyState(response, name, at: self.store.clusterTime, fieldsAt: fieldsAt) { version in
                     version.journal.flatMap { self.follow(name, to: version, $0, from: before.take()) }
                 }
                 if before != nil { self.forget(name) }
@@ -153,6 +157,18 @@ final class CollectionCache {
                 key.limits = self.store.collectionLimits(in: name.bucket)
                 then(.success(key))
             } catch { then(.failure(error)) }
+        }
+    }
+
+    /// Returns a reader that repeats the get if it finds a journal with expiring fields, of which the node was not told.
+    private func repeatingForExpiringFields(_ get: GetRequest, then: @escaping Reader) -> Reader {
+        { result in
+            guard case .success(let key) = result, key.journal?.all.hasExpiringMembers ?? false else {
+                return then(result)
+            }
+            var again = get
+            again.hasExpiringFields = true
+            self.fetch(again, then: then)
         }
     }
 
@@ -196,7 +212,8 @@ final class CollectionCache {
 
     /// Decodes a long record aside.
     private func load(
-        _ record: ByteBuffer, _ get: GetRequest, from before: CachedJournal?, then: @escaping Reader
+        _ record: ByteBuffer, _ get: GetRequest, from before: CachedJournal?, fieldsAt: WallTime?,
+        then: @escaping Reader
     ) {
         let bytes = record.readableBytes
         // The first record is always accepted, so that a node without free memory can still drain a queue.
@@ -211,7 +228,7 @@ final class CollectionCache {
         let limits = self.store.collectionLimits(in: get.name.bucket)
         self.store.doAside { [now = self.store.clusterTime] in
             Result { () throws(Failure) in
-                var key = try KeyState(.found(record: record), get.name, at: now) {
+                var key = try KeyState(.found(record: record), get.name, at: now, fieldsAt: fieldsAt) {
                     before?.following($0) ?? CachedJournal($0)
                 }
                 key.lock = get.lock

@@ -11,6 +11,7 @@ extension Execution {
         if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
             return self.end(.failed(.clocksDisagree))
         }
+        if self.repeatUnlessReadsAreFinal(isWriting: true) { return }
         if self.way != .unlocked {
             guard self.reserveWrites() else { return self.endAfterValidation(.failed(.overloaded)) }
             self.transaction.allowReserve()
@@ -72,6 +73,7 @@ extension Execution {
 
     /// Ends with an error that depends on what was read. If that proves to be stale, the work runs again instead.
     func endAfterValidation(_ error: ExecutionError) {
+        if error == .abandoned, self.repeatUnlessReadsAreFinal(isWriting: false) { return }
         guard self.defersValidation, case .atomic(let id) = self.way else { return self.end(error) }
         self.executor.store.ask(.validate(id)) { failure in
             if let failure { self.fail(failure) } else { self.end(error) }

@@ -145,5 +145,9 @@ extension Execution {
         }
     }
 
-    private func isAsSeen(_ key: KeyState) -> Bool { self.transaction.key(named: key.name)?.version == key.version }
+    private func isAsSeen(_ key: KeyState) -> Bool {
+        guard let seen = self.transaction.key(named: key.name), seen.version == key.version else { return false }
+        // The write could revive a field that has expired, and was reported so, before the key was locked.
+        return !(seen.isChanged && key.hasExpiringFields && self.executor.store.usesBallots(in: key.name.bucket))
+    }
 }

@@ -70,7 +70,10 @@ package final class Execution {
     private var number: UInt64?
     private(set) var (attempts, extensions) = (0, 0)
     /// Whether its transaction may read a key from one replica. An attempt after a conflict reads and repairs all of them.
-    private(set) var defersValidation = true
+    /// That attempt also closes open promises as it reads.
+    var defersValidation = true
+    /// The cluster time before its latest lease was requested.
+    private(set) var leaseRequestedAt = WallTime(milliseconds: 0)
     /// Whether its first write has begun.
     var isCommitting = false
     private var beganAt = Instant.start
@@ -211,6 +214,8 @@ package final class Execution {
         let takesLock = self.sender?.takesLock ?? !self.mode.contains(.readOnly)
         let lock = takesLock ? self.executor.nextID() : nil
         var get = GetRequest(name: self.names[place], headOnly: self.mode.contains(.headOnly), lock: lock)
+        get.expectsWrite = takesLock && self.defersValidation
+        if takesLock { self.leaseRequestedAt = self.executor.store.clusterTime }
         // The read of a strict key may need its lock. Waiting for it is safe without other locks.
         get.waitsForLock = waits || self.way == .unlocked && self.executor.store.usesBallots(in: get.name.bucket)
         if let lock, get.headOnly, self.executor.store.usesBallots(in: get.name.bucket) {

@@ -124,6 +124,11 @@ private final class KeyOperationWork: Work, RequestSender {
         return .done
     }
 
+    func restart() {
+        self.result = nil
+        self.reservation.bytes = 0
+    }
+
     func finish(_ error: ExecutionError?) {
         self.reservation.bytes = 0
         if let error {

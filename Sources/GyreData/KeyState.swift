@@ -53,7 +53,7 @@ package struct KeyState: Sendable {
     /// The key.
     package let name: ObjectName
     /// The time at which it was read, in milliseconds since 1970.
-    package let now: UInt64
+    package private(set) var now: UInt64
     /// What its write has seen.
     package let context: VersionVector
     /// The type of collection; nil for a string, and where there is nothing.
@@ -114,8 +114,12 @@ package struct KeyState: Sendable {
     private(set) var removedAt = 0
 
     /// What a node has replied to a get. `journal` reads a journal on from what the caller knows of it.
+    ///
+    /// A read without a lock passes its start as `fieldsAt`, which replaces `now` for a hash with expiring fields. A field
+    /// that expires later may have received a new TTL since the replicas were read.
     package init(
-        _ response: ClientResponse, _ name: ObjectName, at now: WallTime, isHead: Bool = false,
+        _ response: ClientResponse, _ name: ObjectName, at now: WallTime, fieldsAt: WallTime? = nil,
+        isHead: Bool = false,
         journal: (Version) -> CachedJournal? = { $0.isStringJournal ? CachedJournal($0) : nil }
     ) throws(Failure) {
         (self.name, self.now) = (name, now.milliseconds)
@@ -138,6 +142,7 @@ package struct KeyState: Sendable {
             }
             guard self.kind != nil, !isHead, (try? self.load(byName: true)) != nil else { return }
             self.hasJudgedExpiry = self.members?.hasExpiringMembers ?? false
+            if self.hasJudgedExpiry, let fieldsAt { self.now = min(self.now, fieldsAt.milliseconds) }
             guard self.members?.isEmpty(at: self.now) ?? false else { return }
             (self.isHollow, self.isReplaced, self.value, self.kind, self.expiry) = (true, true, nil, nil, nil)
         case .failed(let failure): throw failure

@@ -66,6 +66,8 @@ package protocol Store: AnyObject {
     func release(_ lock: RequestID)
     /// Asks for another lease.
     func renew(_ lock: RequestID)
+    /// Whether an earlier write that failed could still take effect if nothing is written under this lock.
+    func leavesPromiseOpen(_ lock: RequestID) -> Bool
     /// For how long the key of a lock may still be written.
     func leaseLeft(of lock: RequestID) -> TimeSpan
 }

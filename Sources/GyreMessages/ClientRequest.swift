@@ -134,6 +134,12 @@ package struct GetRequest: Hashable, Sendable {
     package var journal: JournalMark?
     /// Whether the answer is the record as it is stored, with its ballots and expired versions. Never on the wire.
     package var isRaw = false
+    /// Whether a locked read leaves open promises to the write that follows. A caller that then writes nothing must ask
+    /// whether the lock has left one open. Never on the wire.
+    package var expectsWrite = false
+    /// Whether the reader knows that the journal has expiring fields, which the node cannot see in a tail. Sent from
+    /// `FormatVersion.openPromises` on.
+    package var hasExpiringFields = false
 
     /// A get with the cluster's default quorum.
     package init(

@@ -39,6 +39,8 @@ package enum ExchangeQuestion: Hashable, Sendable {
 
     /// Is this your root?
     case root(UInt64)
+    /// The same, answered when the current locks of strict keys have ended. Since `FormatVersion.openPromises`.
+    case gatedRoot(UInt64)
     /// Your leaves under the inners whose bits are set.
     case leaves(mask: UInt32)
     /// Your objects with tokens in `first...last` that come after a name, in storage order, a page of them.

@@ -35,6 +35,8 @@ package enum RecordRole: UInt8, Hashable, Sendable {
     case proposal = 1
     /// To accept its ballot, but only while the lock stands to which the replica has promised that ballot.
     case confirmation = 2
+    /// A confirmation of versions that all owners of the lock already store. Since `FormatVersion.openPromises`.
+    case reaffirmation = 3
 }
 
 /// How a replica answered a read of another coordinator.
@@ -66,8 +68,9 @@ package enum PeerMessage: Hashable, Sendable {
     case fetchTail(tag: UInt64, name: ObjectName, after: JournalMark)
     /// The answer to `replicate` with a tail that does not go on from what the replica holds, which is this much.
     case behind(tag: UInt64, JournalMark)
-    /// The answer to `fetch`.
-    case fetched(tag: UInt64, FetchOutcome)
+    /// The answer to `fetch`. `promised` is the highest ballot under which another request may have written the key
+    /// without this replica. Since `FormatVersion.openPromises`.
+    case fetched(tag: UInt64, FetchOutcome, promised: WriteBallot = .zero)
     /// Coordinate this client operation; it is not forwarded again.
     case forward(tag: UInt64, timeoutMilliseconds: UInt32, ClientRequest)
     /// The answer to `forward`.
@@ -157,7 +160,7 @@ package enum LockMessage: Hashable, Sendable {
     case promise(PromiseRequest)
     /// The ballot was too low; `counter` is the sender's ballot counter. With tag 0, the message only reports the counter.
     case outbid(tag: UInt64, counter: UInt64)
-    /// The same as `release`, from a holder that has proposed nothing. It ends the promise too.
+    /// The same as `release`, from a holder that has no undecided proposal. It ends the promise too.
     case withdraw(tag: UInt64, name: ObjectName)
     /// To a node that fills a partition: every new ballot must have a higher number than this. Not answered.
     case floor(UInt64)

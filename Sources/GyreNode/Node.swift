@@ -328,7 +328,8 @@ package struct Node: ~Copyable {
         case .fetchTail(let tag, let name, let mark):
             self.onFetch(from: node, tag, name, mark == .head ? .headDigest : .tail(after: mark))
         case .behind(let tag, let mark): self.onBehind(node, tag, mark)
-        case .fetched(let tag, let outcome):
+        case .fetched(let tag, let outcome, let promised):
+            self.notePromise(promised, forRead: tag)
             if case .record(let record) = outcome { self.observe(record) }
             self.onFetched(from: node, tag, outcome)
         case .forward(let tag, let timeoutMilliseconds, let request):
@@ -426,6 +427,7 @@ package struct Node: ~Copyable {
         self.continueTransactions(random: &random)
         self.collectExpired()
         self.noticeExpired()
+        self.closeOpenPromises()
         self.continueUsage()
         // Before any marker, which has to follow the records that were read.
         self.continueRegions()

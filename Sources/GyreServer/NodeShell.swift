@@ -275,6 +275,7 @@ final class NodeShell {
     func readClock() { self.clock = self.clock.reading() }
 
     /// For how long the key that was locked under `id` may still be written.
+    func leavesPromiseOpen(_ lock: RequestID) -> Bool { self.node.leavesPromiseOpen(lock) }
     func leaseLeft(of id: RequestID) -> TimeSpan { self.node.leaseLeft(of: id, at: self.now.instant) }
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }

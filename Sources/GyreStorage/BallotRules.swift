@@ -19,6 +19,21 @@ package struct BallotCheck: Hashable, Sendable {
     }
 }
 
+extension RecordChange.Effect {
+    /// The effect of a merge that has turned `old` into `new`.
+    init(from old: Siblings, to new: Siblings) {
+        guard new.ballots != old.ballots, new.versions.allSatisfy({ old.context.covers($0.dot) }) else {
+            self = .write
+            return
+        }
+        if !new.versions.elementsEqual(old.versions, by: { $0.dot == $1.dot }) {
+            self = .rollback
+        } else {
+            self = new.versions.elementsEqual(old.versions) { $0.isEnded == $1.isEnded } ? .ballotOnly : .write
+        }
+    }
+}
+
 extension RecordRules {
     /// Merges a received record, unless `check` forbids it.
     package static func merge(

@@ -42,11 +42,12 @@ extension RecordRules {
                 return RecordDecision(.refused(.behind(only?.journal ?? .start)))
             }
         }
+        let old = mine
         let result = mine.merge(theirs.with(versions: versions))
         guard result.changed else { return RecordDecision(.merged(record.digest, clash: result.clashed, change: nil)) }
         let merged = self.record(of: mine, name: name)
-        return RecordDecision(
-            .merged(merged.digest, clash: result.clashed, change: RecordChange(held, after: merged)), write: merged)
+        let change = RecordChange(held, after: merged, effect: .init(from: old, to: mine))
+        return RecordDecision(.merged(merged.digest, clash: result.clashed, change: change), write: merged)
     }
 }
 

@@ -165,6 +165,18 @@ package struct RecordChange: Hashable, Sendable {
         case ended
     }
 
+    /// What it did to the versions.
+    package enum Effect: Hashable, Sendable {
+        /// They may have changed.
+        case write
+        /// They are the same, under another ballot.
+        case ballotOnly
+        /// A higher ballot has dropped a version without bringing a new one.
+        case rollback
+    }
+
+    /// What it did to the versions.
+    package let effect: Effect
     /// What was there before.
     package let before: Before
     /// What became of the key.
@@ -177,7 +189,8 @@ package struct RecordChange: Hashable, Sendable {
     private let new: Footprint
 
     /// The record `after` in the place of what was `held`.
-    package init(_ held: HeldRecord, after: ObjectRecord) {
+    package init(_ held: HeldRecord, after: ObjectRecord, effect: Effect = .write) {
+        self.effect = effect
         var old = Footprint()
         switch held {
         case .absent: self.before = .absent

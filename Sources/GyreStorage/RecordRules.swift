@@ -245,7 +245,9 @@ package enum RecordRules {
         if case .held(let record) = held {
             // The usual case: all is news to this side and known to the other, whose bytes are stored as they came. The versions
             // that they replace are not read.
-            if let theirs = decoded, theirs.replacesAll(ofRecord: record.body) {
+            if let theirs = decoded, !theirs.versions.isEmpty || theirs.ballots.isEmpty,
+                theirs.replacesAll(ofRecord: record.body)
+            {
                 let record = self.record(of: theirs, as: incoming, digest)
                 return RecordDecision(
                     .merged(digest, clash: false, change: RecordChange(held, after: record)), write: record)
@@ -254,15 +256,17 @@ package enum RecordRules {
             if mine == nil, !heals { return RecordDecision(.refused(.corrupt)) }
         }
         guard let theirs = decoded else { return RecordDecision(.refused(.malformed)) }
-        guard var merged = mine else {
+        guard let old = mine else {
             if theirs.isEmpty {
                 if case .absent = held { return RecordDecision(.merged(digest, clash: false, change: nil)) }
                 return RecordDecision(.refused(.corrupt))
             }
             let record = self.record(of: theirs, as: incoming, digest)
-            return RecordDecision(
-                .merged(digest, clash: false, change: RecordChange(held, after: record)), write: record)
+            let effect: RecordChange.Effect = heals ? .write : .init(from: Siblings(), to: theirs)
+            let change = RecordChange(held, after: record, effect: effect)
+            return RecordDecision(.merged(digest, clash: false, change: change), write: record)
         }
+        var merged = old
         let result = merged.merge(theirs)
         if !result.changed, case .held(let record) = held {
             return RecordDecision(.merged(record.digest, clash: result.clashed, change: nil))
@@ -273,9 +277,8 @@ package enum RecordRules {
         // Where the other side knows all that is known here, its bytes can be stored as they came.
         let record =
             merged == theirs ? self.record(of: theirs, as: incoming, digest) : self.record(of: merged, name: name)
-        return RecordDecision(
-            .merged(record.digest, clash: result.clashed, change: RecordChange(held, after: record)),
-            write: record)
+        let change = RecordChange(held, after: record, effect: .init(from: old, to: merged))
+        return RecordDecision(.merged(record.digest, clash: result.clashed, change: change), write: record)
     }
 
     /// Heals a corrupt record of which it is still `known` what it was: both together are written in any case.

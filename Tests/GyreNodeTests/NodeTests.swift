@@ -188,7 +188,7 @@ import Testing
         cluster.sent.removeAll()
         cluster.deliver(stranger, .peer(asker, .fetch(tag: 7, name: name, whole: true)))
         let answers = cluster.sent.filter { $0.from == cluster.ids[stranger] && $0.to == asker }.map(\.message)
-        #expect(answers.contains { if case .fetched(7, .overloaded) = $0 { true } else { false } }, "\(answers)")
+        #expect(answers.contains { if case .fetched(7, .overloaded, _) = $0 { true } else { false } }, "\(answers)")
         #expect(answers.contains { if case .ring(.state) = $0 { true } else { false } }, "\(answers)")
     }
 
@@ -385,7 +385,7 @@ import Testing
         cluster.nodes[0].disk.corrupt(name)
         var delayed: [PeerMessage] = []
         cluster.loses = { message in
-            guard case .fetched(_, .record) = message else { return false }
+            guard case .fetched(_, .record, _) = message else { return false }
             delayed.append(message)
             return true
         }

@@ -46,7 +46,7 @@ import Testing
     }
 
     private func read(_ key: StrictKey, tag: UInt64 = Self.lockTag) -> FetchOutcome? {
-        for case .fetched(tag, let outcome) in self.answers(key) { return outcome }
+        for case .fetched(tag, let outcome, _) in self.answers(key) { return outcome }
         return nil
     }
 

@@ -40,7 +40,7 @@ extension RedisCluster {
     }
 
     /// Starts node 0 again, and expects the same replies from every node, both at once and after repairs.
-    fileprivate func rejoin(expecting line: String, at place: SourceLocation = #_sourceLocation) throws {
+    func rejoin(expecting line: String, at place: SourceLocation = #_sourceLocation) throws {
         try self.start(0)
         for pause in [TimeSpan.seconds(4), .seconds(10)] {
             try self.wait(pause)

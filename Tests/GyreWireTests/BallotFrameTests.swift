@@ -33,13 +33,15 @@ struct BallotFrameTests {
         return try decoder.next()
     }
 
-    private func check(_ message: PeerMessage, _ kind: FrameKind, _ payload: String) throws {
+    private func check(_ message: PeerMessage, _ kind: FrameKind, _ payload: String, older: PeerMessage? = nil) throws {
         let golden = try self.frame(kind, payload)
         var bytes = ByteBuffer()
         try FrameEncoder.encode(message, into: &bytes)
         #expect(bytes == golden)
         #expect(try self.decode(golden) == .peer(message))
-        #expect(message.downgraded(to: .ballots) == message)
+        #expect(message.downgraded(to: .ballots) == older ?? message)
+        #expect(message.downgraded(to: .tracking) == older ?? message)
+        #expect(message.downgraded(to: .openPromises) == message)
     }
 
     private func checkLock(_ message: LockMessage, _ payload: String) throws {
@@ -55,6 +57,26 @@ struct BallotFrameTests {
     /// The payload of a forwarded put, with what lies between its context and its metadata.
     private func forwardedPut(_ middle: String) -> String {
         "0000000000000001 00000002 01 0000000000000003 0000000000000004 0162016b 02 \(middle) 0000 0172"
+    }
+
+    @Test func openPromisesAreLeftOutForOlderNodes() throws {
+        try self.check(
+            .fetched(tag: 1, .absent, promised: self.ballot), .fetched, "0000000000000001 03 \(Self.ballotBytes)",
+            older: .fetched(tag: 1, .absent))
+        try self.check(
+            .replicate(tag: 1, name: self.name, record: self.record, need: .removal, role: .reaffirmation), .replicate,
+            "\(Self.tagAndName) 0172 32",
+            older: .replicate(tag: 1, name: self.name, record: self.record, need: .removal, role: .confirmation))
+        try self.check(
+            .exchange(tag: 1, step: 2, partition: 3, .gatedRoot(4)), .exchange,
+            "0000000000000001 00000002 00000003 08 0000000000000004",
+            older: .exchange(tag: 1, step: 2, partition: 3, .root(4)))
+        var get = GetRequest(name: self.name)
+        get.hasExpiringFields = true
+        try self.check(
+            .forward(tag: 1, timeoutMilliseconds: 2, .get(get)), .forward,
+            "0000000000000001 00000002 02 0162016b 0000 02",
+            older: .forward(tag: 1, timeoutMilliseconds: 2, .get(GetRequest(name: self.name))))
     }
 
     @Test func lockMessagesAreSentOnlyToNodesThatReadThem() throws {
@@ -99,7 +121,7 @@ struct BallotFrameTests {
         let cases: [(kind: FrameKind, payload: String, field: StaticString)] = [
             (.replicate, "\(Self.tagAndName) 0172 00", "disk need"),
             (.replicate, "\(Self.tagAndName) 0172 13", "disk need"),
-            (.replicate, "\(Self.tagAndName) 0172 30", "record role"),
+            (.replicate, "\(Self.tagAndName) 0172 40", "record role"),
             (.replicated, "0000000000000001 0a", "replicate outcome"),
             (.lock, "\(promise) 0c 0000000000000007", "promise flags"),
             (.lock, "\(promise) 10 0000000000000007", "promise flags"),

@@ -31,11 +31,16 @@ extension ObjectRoutes {
 
     /// Reads the key of a counter or a collection.
     func readKey(_ request: ObjectRequest) async throws(Refusal) -> KeyState {
-        try self.key(in: try await self.get(request), request)
+        let began = self.local.clusterTime
+        return try self.key(in: try await self.get(request), request, fieldsAt: began)
     }
 
-    func key(in response: ClientResponse, _ request: ObjectRequest) throws(Refusal) -> KeyState {
-        do { return try KeyState(response, request.name, at: self.local.clusterTime) } catch { throw Refusal(error) }
+    func key(in response: ClientResponse, _ request: ObjectRequest, fieldsAt: WallTime? = nil) throws(Refusal)
+        -> KeyState
+    {
+        do { return try KeyState(response, request.name, at: self.local.clusterTime, fieldsAt: fieldsAt) } catch {
+            throw Refusal(error)
+        }
     }
 
     private func document(

@@ -45,7 +45,7 @@ extension Node {
     ) {
         let request: ViewRequest
         switch comparison {
-        case .root(let root):
+        case .root(let root), .gatedRoot(let root):
             let answer: ExchangeAnswer =
                 switch view.forest.answer(root: root, of: Int(partition)) {
                 case .same: .same

@@ -12,7 +12,7 @@ struct BallotMerge {
         /// Its sender counts the answer as the acceptance of its ballot.
         case proposal
         /// The holder of the lock sent it with this tag.
-        case confirmation(holder: NodeID, tag: UInt64)
+        case confirmation(holder: NodeID, tag: UInt64, changesVersions: Bool)
         /// A hint, a repair or a record of another region.
         case copy
         /// A copy for a partition that is compared with all its owners before this node counts for it.
@@ -47,7 +47,8 @@ extension Node {
         var standing = BallotMerge.Standing.copy
         switch source {
         case .peer(_, _, _, .proposal): standing = .proposal
-        case .peer(let node, let tag, _, .confirmation): standing = .confirmation(holder: node, tag: tag)
+        case .peer(let node, let tag, _, let role) where role != .copy:
+            standing = .confirmation(holder: node, tag: tag, changesVersions: role == .confirmation)
         case .verification: standing = .chosen
         case .exchange(_, isRingChange: true) where self.lacksMajority(for: entry.name.token): standing = .unverifiable
         case .exchange(_, isRingChange: true):
@@ -73,13 +74,14 @@ extension Node {
     /// Passes a record to the disk, or lets it wait for the lock of its key.
     mutating func submit(_ merge: BallotMerge) {
         let promise = self.ballots.promises.isEmpty ? nil : self.ballots.promises[merge.name]
-        if case .confirmation(let holder, let tag) = merge.standing {
+        if case .confirmation(let holder, let tag, let changesVersions) = merge.standing {
             guard let current = promise?.current, current.holder == holder, current.tag == tag else {
                 return self.ballots.deferred.append(.storage(merge.tag.rawValue, .promised))
             }
             self.write(merge, isProposal: true, isBelowPromise: false)
             // A new ballot can drop a value that other regions and the change feed have already been told.
-            if merge.ballot == current.ballot { self.logChange(of: merge.name) }
+            // Other regions need the ballot in any case, or their records would differ.
+            if merge.ballot == current.ballot, changesVersions || self.isLinked { self.logChange(of: merge.name) }
             return
         }
         let isProposal = if case .proposal = merge.standing { true } else { false }
@@ -88,7 +90,7 @@ extension Node {
         }
         if promise?.current != nil || self.isPrepared(merge.name) { return self.holdBack(merge) }
 
-        var promised = promise?.earlier ?? .zero
+        var promised = promise?.earlier.first ?? .zero
         switch merge.standing {
         case .chosen, .unverifiable: promised = .zero
         case .filling: break

@@ -30,6 +30,14 @@ struct BallotState {
     /// By key, the lock that further gets may join.
     var sharedGets: [ObjectName: SharedGet] = [:]
     var deferred: [Deferred] = []
+    /// Nil unless the promise floor may stand for an open promise.
+    var openFloor: OpenFloor?
+    var failedSets = FailedSets()
+
+    init(counter: BallotCounter) {
+        self.counter = counter
+        self.openFloor = counter.promiseFloor > .zero ? OpenFloor(ballot: counter.promiseFloor) : nil
+    }
 }
 
 extension Node {

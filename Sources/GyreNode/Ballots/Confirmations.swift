@@ -12,10 +12,16 @@ struct StrictLock {
     var ballot: WriteBallot?
     /// Whether the promises outlive the grants.
     var isFirm: Bool
-    /// Whether a record with its ballot may have left this node.
+    /// Whether a record with its ballot may have left this node, and is not known to be chosen.
     var hasProposed = false
     /// The record that its owners are storing before the value is shown.
     var confirming: ByteBuffer?
+    /// The highest promise to another request that an owner has reported.
+    var promised = WriteBallot.zero
+    /// Whether the read has found an open promise, and has left it to the write.
+    var leavesPromiseOpen = false
+    /// The cluster time before the first owner was read.
+    var readAt = WallTime(milliseconds: 0)
 
     /// Forgets everything about the grants that were given back.
     mutating func restart() { self = StrictLock(cluster: self.cluster, isFirm: self.isFirm) }
@@ -36,6 +42,7 @@ extension Node {
         let ballot = strict.ballot ?? self.ballots.counter.issue(at: self.now)
         if strict.ballot == nil {
             self.locks[index].strict?.ballot = ballot
+            self.locks[index].strict?.readAt = self.now.wall
             // The local lease is renewed while the other owners are asked.
             if self.locks[index].readers.first == self.me { self.leaseBallots(upTo: ballot) }
         }
@@ -74,7 +81,13 @@ extension Node {
         guard let strict = self.locks[index].strict, let ballot = strict.ballot else { return true }
         if let confirmed = strict.confirming {
             self.locks[index].strict?.confirming = nil
-            if strict.hasProposed { self.copyToOtherOwners(index, confirmed) }
+            // The stored ballot now does the work of the promise, which can therefore be withdrawn.
+            self.locks[index].strict?.hasProposed = false
+            if strict.hasProposed {
+                self.ballots.failedSets.remove(self.locks[index].name, upTo: ballot)
+                self.locks[index].strict?.leavesPromiseOpen = false
+                self.copyToOtherOwners(index, confirmed)
+            }
             return true
         }
         let stored = Siblings.ballot(of: strict.cluster, in: record)
@@ -88,6 +101,15 @@ extension Node {
         if case .verify(let copy) = self.locks[index].chore, stored < Siblings.ballot(of: strict.cluster, in: copy) {
             // A ballot cannot be stored without a record, so the copy takes effect if the owners have none.
             if record.readableBytes == 0, !Siblings.isTail(copy) { record = copy }
+            needsBallot = true
+        }
+        if !needsBallot, !self.locks[index].defersValidation {
+            self.ballots.failedSets.remove(self.locks[index].name, upTo: stored)
+        }
+        let isOpen = self.findsOpenPromise(index, above: stored, in: record)
+        self.locks[index].strict?.leavesPromiseOpen = isOpen
+        if isOpen, self.locks[index].closesPromises(over: record, at: self.now.wall) {
+            if record.readableBytes == 0 { record = Siblings(context: .ofAbsence, sorted: []).encoded }
             needsBallot = true
         }
         guard needsBallot || !stale.isEmpty else { return true }
@@ -120,6 +142,8 @@ extension Node {
         }
         if isProposal, self.locks[index].strict?.isFirm == false {
             self.locks[index].strict?.isFirm = true
+            // Both ways take a new tag, so that an earlier answer cannot count as a firm promise.
+            guard self.locks[index].transaction != nil else { return self.chooseOthers(index, than: nil) }
             return self.readAgain(index)
         }
         self.counters.strictConfirmations += 1
@@ -127,13 +151,18 @@ extension Node {
         self.locks[index].strict?.hasProposed = isProposal
         self.locks[index].phase = .reading(since: self.now.instant)
         let tag = self.locks.tag(index)
+        let dots = siblings.versions.map(\.dot)
+        var keepsVersions =
+            isProposal && stale.allSatisfy { ((try? Siblings(encoded: $0.held))?.versions ?? []).map(\.dot) == dots }
+        if case .verify = self.locks[index].chore { keepsVersions = false }
+        let role: RecordRole = keepsVersions ? .reaffirmation : .confirmation
         for (place, node) in self.locks[index].readers.enumerated()
         where self.locks[index].answers[place]?.isReading ?? false {
             self.locks[index].answers[place] = nil
             // A read must not fail because a disk is nearly full.
             if node != self.me {
-                self.send(node, .replicate(tag: tag, name: name, record: record, need: .removal, role: .confirmation))
-            } else if self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: .removal, .confirmation))
+                self.send(node, .replicate(tag: tag, name: name, record: record, need: .removal, role: role))
+            } else if self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: .removal, role))
                 != .accepted
             {
                 self.ballots.deferred.append(.lockRefused(tag))

@@ -3,7 +3,8 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 
-/// What a comparison waits for if the other node is filling a partition (docs/internals/strict-keys.md).
+/// What a comparison waits for if the other node is filling a partition or closing its floor
+/// (docs/internals/strict-keys.md).
 ///
 /// That node does not know the promises of its predecessor. It needs none once it has every record that was proposed under
 /// them, and each of those is first stored by an owner whose lock still stands.
@@ -24,6 +25,11 @@ extension Node {
         else { return nil }
         // That node has not seen the tombstones that were removed here.
         if self.ballots.counter.floor > .zero { self.send(node, .lock(.floor(self.ballots.counter.floor.number))) }
+        return self.gate(about: tokens)
+    }
+
+    /// The same for a node that is known to lack promises.
+    mutating func gate(about tokens: ClosedRange<Token>) -> FillingGate? {
         var gets: [Int] = []
         self.gets.indices(into: &gets) { $0.strictRequest != nil && tokens.contains($0.name.token) }
         let grants = self.locks.grants.leases(in: tokens).filter { self.usesBallots(in: $0.name.bucket) }

@@ -13,10 +13,11 @@ struct SharedGet {
 }
 
 extension Node {
-    /// Answers a get of a strict key under the lock, because its owners differ or are changing. `shown` has the digests
-    /// that they have shown.
+    /// Answers a get of a strict key under the lock, because its owners differ or are changing, or because an expiry is
+    /// in doubt. `shown` has the digests that the owners have shown.
     mutating func getUnderLock(
-        _ get: GetRequest, _ target: ReplyTarget, deadline: Instant, shown: [(node: NodeID, digest: UInt64)] = []
+        _ get: GetRequest, _ target: ReplyTarget, deadline: Instant, shown: [(node: NodeID, digest: UInt64)] = [],
+        isFirm: Bool = true
     ) {
         self.counters.strictLockedReads += 1
         if let shared = self.ballots.sharedGets[get.name], shared.request == get,
@@ -27,7 +28,8 @@ extension Node {
         }
         let id = self.nextOwnRequest()
         self.ballots.sharedGets[get.name] = SharedGet(id: id, request: get)
-        self.beginLock(id, get, put: nil, chore: .get, target, timeout: deadline.since(self.now.instant))
+        self.beginLock(
+            id, get, put: nil, chore: .get, target, timeout: deadline.since(self.now.instant), isFirm: isFirm)
         if let index = self.locks.tags[id].flatMap({ self.locks.index(of: $0) }) { self.locks[index].shown = shown }
     }
 

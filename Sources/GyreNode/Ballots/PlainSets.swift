@@ -14,6 +14,7 @@ extension Node {
     func hasShortPath(_ name: ObjectName, needed: Needed) -> Bool {
         let owners = self.ring.owners(of: self.ring.partition(of: name.token))
         return self.otherRing == nil && owners.count <= 3 && needed.most == owners.count / 2 + 1
+            && !self.ballots.failedSets.isFull
             && owners.allSatisfy {
                 self.isReachable($0) && (self.peers.quiet.isEmpty || !self.peers.quiet.contains($0))
                     && !self.isAvoided($0)

@@ -13,6 +13,8 @@ struct Promise {
         /// The tag of the holder's latest read, which its confirmation has too.
         let tag: UInt64
         let ballot: WriteBallot
+        /// The highest ballot that the holder can leave undecided. The write of a transaction is never left so.
+        let lastBallot: WriteBallot
         /// Whether it outlives the lock.
         var isFirm: Bool
     }
@@ -28,7 +30,7 @@ struct Promise {
     static let countMax = 65_536
 
     var current: Current?
-    /// The highest promise to a lock that has ended, until the stored ballot reaches it.
+    /// The highest `lastBallot` of a lock that has ended, until the stored ballot reaches it.
     var earlier = WriteBallot.zero
     /// Reads of the holder that wait for earlier writes, or for the lease.
     var reads: [PromiseRequest] = []
@@ -39,7 +41,7 @@ struct Promise {
 
     /// Ends the promise to the holder, or keeps it as an earlier one.
     mutating func endCurrent() {
-        if let current = self.current, current.isFirm { self.earlier = max(self.earlier, current.ballot) }
+        if let current = self.current, current.isFirm { self.earlier = max(self.earlier, current.lastBallot) }
         self.current = nil
     }
 
@@ -48,7 +50,7 @@ struct Promise {
         // The stored ballot now does the work of every promise that it has reached.
         if let stored {
             if stored >= self.earlier { self.earlier = .zero }
-            if let current = self.current, stored >= current.ballot { self.current?.isFirm = false }
+            if let current = self.current, stored >= current.lastBallot { self.current?.isFirm = false }
         }
         if self.isEmpty { return .ended }
         return self.reads.isEmpty ? .idle : .hasWaitingReads
@@ -78,12 +80,14 @@ extension Node {
             if node == self.me { return self.ballots.deferred.append(.outbid(request.tag)) }
             return self.tellBallotCounter(to: node, tag: request.tag)
         }
+        let lastBallot = self.locks.grants.holder(of: name) != nil ? request.ballot : request.ballot.second
         promise.current = Promise.Current(
-            holder: node, grant: grant, tag: request.tag, ballot: request.ballot, isFirm: isFirm)
+            holder: node, grant: grant, tag: request.tag, ballot: request.ballot, lastBallot: lastBallot, isFirm: isFirm
+        )
         self.ballots.counter.observe(request.ballot.number, at: self.now.instant)
         self.leaseBallots(upTo: request.ballot)
         if self.mayRead(name, promising: request.ballot) {
-            self.read(request, for: node)
+            self.read(request, for: node, earlier: promise.earlier)
         } else if !promise.reads.contains(request) {
             promise.reads.append(request)
         }
@@ -104,7 +108,8 @@ extension Node {
         if let current = promise.current { return current.ballot == ballot }
         guard ballot > max(promise.earlier, self.ballots.counter.floor) else { return false }
         promise.current = Promise.Current(
-            holder: part.id.coordinator, grant: part.id.number, tag: part.id.number, ballot: ballot, isFirm: false)
+            holder: part.id.coordinator, grant: part.id.number, tag: part.id.number, ballot: ballot, lastBallot: ballot,
+            isFirm: false)
         self.ballots.promises[name] = promise
         self.ballots.counter.observe(ballot.number, at: self.now.instant)
         return true
@@ -115,7 +120,7 @@ extension Node {
         self.ballots.promises[name]?.current?.ballot == ballot.first
     }
 
-    /// The holder has proposed nothing, so its promise ends with its lock.
+    /// The holder has no undecided proposal, so its promise ends with its lock.
     mutating func withdrawGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) {
         if let index = self.ballots.promises.index(forKey: name),
             let current = self.ballots.promises.values[index].current, current.holder == holder, current.grant == tag
@@ -153,12 +158,15 @@ extension Node {
     private mutating func foldPromises() {
         guard self.ballots.promises.count - self.locks.grants.count > Promise.countMax else { return }
         let highest = self.ballots.promises.values.lazy.map(\.earlier).max() ?? .zero
-        self.ballots.counter.raisePromiseFloor(to: highest)
+        self.ballots.counter.raisePromiseFloor(to: highest.first)
+        self.ballots.openFloor = OpenFloor(ballot: max(highest, self.ballots.counter.promiseFloor.second))
         self.ballots.promises = self.ballots.promises.filter { $0.value.current != nil || !$0.value.merges.isEmpty }
     }
 
     /// The disk has answered a write to a strict key.
     mutating func onPendingWrite(_ write: PendingWrites.Write, _ outcome: StorageOutcome) {
+        // A reader of the change feed that reached only this owner may have seen the dropped version.
+        if case .merged(_, _, let change?) = outcome, change.effect == .rollback { self.logChange(of: write.name) }
         guard !self.ballots.promises.isEmpty, let index = self.ballots.promises.index(forKey: write.name) else {
             return
         }
@@ -175,7 +183,7 @@ extension Node {
             self.mayRead(name, promising: current.ballot)
         else { return }
         self.ballots.promises[name]?.reads = []
-        for request in promise.reads { self.read(request, for: current.holder) }
+        for request in promise.reads { self.read(request, for: current.holder, earlier: promise.earlier) }
     }
 
     /// The read must show every write that was accepted before the promise, and a restart must not forget the promise.
@@ -183,16 +191,19 @@ extension Node {
         ballot.number <= self.ballots.counter.ceiling && !self.ballots.pendingWrites.contains(name)
     }
 
-    private mutating func read(_ request: PromiseRequest, for node: NodeID) {
+    private mutating func read(_ request: PromiseRequest, for node: NodeID, earlier: WriteBallot) {
         let depth: ReadDepth =
             switch request.depth {
             case .digest: .digest
             case .record: .record
             case .tail(let mark): .tail(after: mark)
             }
+        let promised = max(earlier, self.openFloor(at: request.name.token))
+        if node == self.me { self.notePromise(promised, forRead: request.tag) }
         let tag =
             node == self.me
-            ? StorageTag(rawValue: request.tag) : self.diskTag(.fetch(from: node, tag: request.tag, name: request.name))
+            ? StorageTag(rawValue: request.tag)
+            : self.diskTag(.fetch(from: node, tag: request.tag, name: request.name, promised: promised))
         self.store(.read(tag, request.name, depth))
     }
 

@@ -193,6 +193,7 @@ extension Node {
         for set in queue.batch { self.ballots.sets.count(set, change: -1) }
         let failure = Failure.of(response)
         let mayHaveEffect = failure?.mayHaveEffect ?? true
+        if failure != nil, mayHaveEffect, !queue.needsLock, !queue.isDelegating { self.noteFailedSet(of: name) }
         var previous: RequestID?
         for set in queue.batch {
             var response = response

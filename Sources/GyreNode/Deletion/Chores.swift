@@ -14,6 +14,8 @@ enum Chore {
     case get
     /// Finds a record of a strict key that a majority has accepted, with at least the ballot of this copy.
     case verify(ByteBuffer)
+    /// Closes the open promises of a strict key, which the locked read does by itself.
+    case closePromises
 }
 
 extension Node {
@@ -36,6 +38,7 @@ extension Node {
         var write = WriteRequest.delete(DeleteRequest(id: id, name: name, seen: .given(siblings.context)))
         switch chore {
         case .get, .verify: preconditionFailure("a chore that only reads has reached its write")
+        case .closePromises: return self.endLock(index, nil)
         case .clear(let moment):
             // A key that is gone gets an end mark too: its delete may have missed its quorum.
             guard !heads.exists || heads.predates(moment) else {

@@ -11,6 +11,8 @@ enum ExchangePurpose: Hashable {
     case missedWrites
     /// Buckets are switching to strict keys; by the number of the plan.
     case strictSwitch(number: UInt64)
+    /// This node has forgotten its promises, and fetches the records that were proposed under them.
+    case openFloor(plan: UInt64)
     /// The disk of this node was lost and is filled again.
     case rebuild
     /// A change of the ring gives this node partitions; by the number of the plan, as a later plan needs comparisons of its own.
@@ -26,7 +28,7 @@ enum ExchangePurpose: Hashable {
     /// Whether a node that is behind or a guarantee depends on it, so that it is tried until it succeeds.
     var isVital: Bool {
         switch self {
-        case .rebuild, .ringChange, .strictSwitch: true
+        case .rebuild, .ringChange, .strictSwitch, .openFloor: true
         case .round, .repair, .missedWrites, .handover, .region: false
         }
     }
@@ -38,9 +40,12 @@ enum ExchangePurpose: Hashable {
     var needsFullDelivery: Bool {
         switch self {
         case .repair, .missedWrites, .strictSwitch: true
-        case .round, .rebuild, .ringChange, .handover, .region: false
+        case .round, .rebuild, .ringChange, .handover, .region, .openFloor: false
         }
     }
+
+    /// Whether it is for an open floor.
+    var closesFloor: Bool { if case .openFloor = self { true } else { false } }
 
     /// Whether it only sends.
     var isHandover: Bool { if case .handover = self { true } else { false } }

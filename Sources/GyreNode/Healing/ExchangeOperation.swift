@@ -7,7 +7,8 @@ import NIOCore
 package struct ExchangeOptions: Sendable {
     /// Whether partitions are compared all the time, besides when somebody asks.
     package var hasRounds = true
-    /// Whether a refused hint leads to a comparison. Only simulations turn this off, to test other mechanisms by themselves.
+    /// Whether a refused hint or an open floor leads to a comparison. Only simulations turn this off,
+    /// to test other mechanisms by themselves.
     package var comparesMissedWrites = true
     /// Each partition is compared with each other owner about this often.
     package var interval = TimeSpan.seconds(600)
@@ -56,7 +57,7 @@ struct ExchangeOperation {
     let peer: NodeID
     let partition: Int
     let purpose: ExchangePurpose
-    /// Whether the peer is not a current owner of the partition, so that nothing is sent to it.
+    /// Whether nothing is sent to the peer, for example because it is not a current owner of the partition.
     var isFetchOnly = false
     /// Whether objects were requested. A peer reports damage as `overloaded` before that, and as `notReady` afterwards.
     var hasBegunListing = false
@@ -133,7 +134,7 @@ extension ExchangeQuestion {
     /// About as many bytes as the question takes on the wire.
     var bytes: Int {
         switch self {
-        case .root, .leaves, .suspect: 45
+        case .root, .gatedRoot, .leaves, .suspect: 45
         case .keys(_, _, let after), .objects(_, _, let after): 55 + (after?.wireBytes ?? 0)
         case .records(let names): names.reduce(40) { $0 + $1.wireBytes }
         case .merge(let records): records.reduce(40) { $0 + $1.name.wireBytes + $1.record.readableBytes + 3 }

@@ -12,7 +12,8 @@ extension Node {
         guard let root = self.trees.forest.root(of: partition) else { return false }
         // What only counts, only sends or looks at one bucket compares; everything else is welcome to all that the peer has.
         var copyLeavesMax: Int?
-        if !purpose.isHandover, purpose.region == nil, !(purpose.repair?.isDry ?? false), purpose.repair?.bucket == nil
+        if !purpose.isHandover, !purpose.closesFloor, purpose.region == nil, !(purpose.repair?.isDry ?? false),
+            purpose.repair?.bucket == nil
         {
             copyLeavesMax = self.isFirstFetch(partition, for: purpose) ? Self.firstFetchLeavesMax : 0
         }
@@ -23,6 +24,7 @@ extension Node {
             ExchangeOperation(
                 peer: peer, partition: partition, purpose: purpose, machine: machine, began: self.now.instant,
                 deadline: self.now.instant.advanced(by: self.options.exchange.timeout)))
+        self.healing.exchanges[index].isFetchOnly = purpose.closesFloor
         if purpose.isRingChange {
             let owners = self.ringChange.baseRing.owners(of: PartitionID(index: partition))
             self.healing.exchanges[index].isFetchOnly = !owners.contains(peer)
@@ -35,7 +37,8 @@ extension Node {
     private mutating func follow(_ index: Int, _ step: ExchangeMachine.Step) {
         switch step {
         case .wait: break
-        case .askRoot(let root): self.ask(index, .root(root))
+        case .askRoot(let root):
+            self.ask(index, self.healing.exchanges[index].purpose.closesFloor ? .gatedRoot(root) : .root(root))
         case .askLeaves(let mask):
             self.healing.exchanges[index].leavesAsked = mask
             self.ask(index, .leaves(mask: mask))
@@ -50,7 +53,8 @@ extension Node {
         case .settle(let pull, let push, let reconcile):
             let purpose = self.healing.exchanges[index].purpose
             func wanted(_ names: [ObjectName]) -> [ObjectName] {
-                purpose.repair?.bucket.map { bucket in names.filter { $0.bucket == bucket } } ?? names
+                if purpose.closesFloor { return names.filter { self.usesBallots(in: $0.bucket) } }
+                return purpose.repair?.bucket.map { bucket in names.filter { $0.bucket == bucket } } ?? names
             }
             let (pull, push, reconcile) = (wanted(pull), wanted(push), wanted(reconcile))
             self.healing.exchanges[index].keysDiffering += UInt64(pull.count + push.count + reconcile.count)
@@ -74,7 +78,7 @@ extension Node {
         self.healing.exchanges[index].isAsking = true
         var timeout = self.options.exchange.timeout
         switch question {
-        case .root: timeout = self.options.exchange.rootTimeout
+        case .root, .gatedRoot: timeout = self.options.exchange.rootTimeout
         case .records, .objects: timeout = timeout + self.options.exchange.recordsAllowance
         case .merge: timeout = timeout + .transfer(ofBytes: question.bytes)
         case .leaves, .keys, .suspect: break

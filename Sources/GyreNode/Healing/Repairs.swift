@@ -309,6 +309,7 @@ extension Node {
         case nil:
             if purpose == .rebuild { self.noteRebuilt(operation.partition, from: operation.peer) }
             if purpose.isRingChange { self.noteSynced(operation) }
+            if purpose.closesFloor { self.noteComparedForFloor(operation) }
             self.healing.plans[index].counts.compared += 1
             if inSync, !isRepeat { self.healing.plans[index].counts.inSync += 1 }
         default:
@@ -319,6 +320,9 @@ extension Node {
             } else {
                 self.healing.plans[index].counts.failed += 1
             }
+        }
+        if purpose.closesFloor, failure != nil, operation.hasBegunListing {
+            self.healing.plans[index].retryAt = self.now.instant.advanced(by: OpenFloor.failurePause)
         }
         self.continueRepairs()
     }

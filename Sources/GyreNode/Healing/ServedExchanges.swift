@@ -36,7 +36,7 @@ extension Node {
         }
         self.clientJobs.noteBackup(at: self.now.instant)
         switch question {
-        case .root, .leaves, .keys, .records, .objects: self.admit(question, of: partition, .client(target))
+        case .root, .gatedRoot, .leaves, .keys, .records, .objects: self.admit(question, of: partition, .client(target))
         case .merge, .suspect:
             self.answer(target, .failed(.badRequest("only nodes can send anti-entropy requests that modify data")))
         }
@@ -46,7 +46,8 @@ extension Node {
     mutating func admit(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
         let shape = self.trees.forest.shape
         switch question {
-        case .root where partition < shape.partitionCount, .objects(_, _, nil) where partition < shape.partitionCount:
+        case .root where partition < shape.partitionCount, .gatedRoot where partition < shape.partitionCount,
+            .objects(_, _, nil) where partition < shape.partitionCount:
             self.answerAfterTransactions(
                 .exchange(question, partition: partition, asker), about: shape.tokens(of: partition))
         default: self.answer(question, of: partition, asker)
@@ -63,7 +64,7 @@ extension Node {
     mutating func answer(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
         let forest = self.trees.forest
         switch question {
-        case .root(let root):
+        case .root(let root), .gatedRoot(let root):
             switch forest.answer(root: root, of: partition) {
             case .same: self.answer(asker, .same)
             case .inners(let words): self.answer(asker, .inners(words))
@@ -123,7 +124,7 @@ extension Node {
                 return self.answer(asker, .overloaded)
             }
             self.healing.mergesServed += records.count
-        case .root, .leaves, .suspect: break
+        case .root, .gatedRoot, .leaves, .suspect: break
         }
     }
 
@@ -244,7 +245,7 @@ extension ExchangeQuestion {
         case .keys: .keysAsked
         case .records: .recordsAsked
         case .objects: .objectsAsked
-        case .leaves, .merge, .suspect: nil
+        case .gatedRoot, .leaves, .merge, .suspect: nil
         }
     }
 }

@@ -10,7 +10,7 @@ extension Node {
     /// A write changed the record of an object here. Told in the order in which the store changed.
     mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {
         guard let change else { return }
-        if self.notices.reportsStored { self.reportStored(change, of: name) }
+        if self.notices.reportsStored, change.effect != .ballotOnly { self.reportStored(change, of: name) }
         guard self.trees.options.isOn else { return }
         // A node on its way out must look once more at a partition that it has seen empty.
         if self.membership.me.state == .leaving { self.ringChange.cleanCount = 0 }

@@ -48,7 +48,7 @@ extension Node {
             guard let report = ProbeTag.report(in: tag) else { break }
             self.peers.watch.peers[index].report = report
             self.peers.watch.peers[index].reportedAt = now
-        case .fetched(let tag, _): self.stopTimer(.read, tag, of: index, isServed: true)
+        case .fetched(let tag, _, _): self.stopTimer(.read, tag, of: index, isServed: true)
         case .replicated(let tag, let outcome): self.stopTimer(.write, tag, of: index, isServed: outcome == .durable)
         case .behind(let tag, _): self.stopTimer(.write, tag, of: index, isServed: false)
         default: break

@@ -138,6 +138,8 @@ struct LockOperation {
     var transaction: Coordination?
     /// Whether it reads one holder of that transaction, and the others compare their records at the commit.
     var defersValidation = false
+    /// See `GetRequest.expectsWrite`.
+    var expectsWrite = false
     /// What the node itself has locked the object for.
     var chore: Chore?
     /// Owners that lack something of what was read.
@@ -171,7 +173,7 @@ extension LockOperation {
     /// Whether its purpose allows it to read only this node and one other owner.
     var allowsFastPath: Bool {
         switch self.chore {
-        case nil, .get: true
+        case nil, .get, .closePromises: true
         case .clear: self.strict != nil
         case .settle, .verify: false
         }

@@ -184,6 +184,13 @@ extension Node {
         }
         if self.locks[index].strict != nil {
             guard self.isConfirmed(index, record, stale: stale) else { return }
+            // The lock may have ended before the expiry. A transaction would notice that at its commit.
+            if transaction == nil, let readAt = self.locks[index].strict?.readAt,
+                Self.expires(record, after: readAt, by: self.now.wall)
+            {
+                self.locks[index].strict?.readAt = self.now.wall
+                return self.readLocked(index)
+            }
             // The promises protect the write, so the time that the read took need not count against it.
             self.beginLease(index)
         }

@@ -44,7 +44,7 @@ extension Node {
     /// Locks the object of `get` for a request, and then answers with what is there, or does the `put` if nothing is.
     mutating func beginLock(
         _ id: RequestID, _ get: GetRequest, put: WriteRequest?, chore: Chore? = nil, _ target: ReplyTarget,
-        timeout: TimeSpan
+        timeout: TimeSpan, isFirm: Bool = true
     ) {
         if let tag = self.locks.tags[id], let index = self.locks.index(of: tag) {
             guard put != nil, self.locks[index].followers.count < 16 else {
@@ -62,8 +62,9 @@ extension Node {
                 deadline: deadline,
                 trace: self.traces.incoming))
         self.locks[index].chore = chore
+        self.locks[index].expectsWrite = get.expectsWrite
         if case .get = chore { self.locks[index].wish = self.readOptions(for: get) }
-        self.locks[index].strict = self.strictLock(in: get.name.bucket, isFirm: true)
+        self.locks[index].strict = self.strictLock(in: get.name.bucket, isFirm: isFirm)
         self.chooseOwners(index)
     }
 
@@ -277,6 +278,12 @@ extension Node {
                 response = .failed(.overloaded)
             }
             if case .stored(_, let acks, let needed) = answer {
+                // A delete of a missing key stores nothing that would end the promise.
+                if self.locks[index].read.record.readableBytes == 0,
+                    self.locks[index].put?.asPut.metadata.isEnding ?? false
+                {
+                    self.locks[index].strict?.hasProposed = false
+                }
                 if !isStrict, self.now.instant >= self.locks[index].writeBy {
                     // An owner may have let somebody else in, who did not see this write.
                     response = .failed(.unknown(needed: needed, got: acks))

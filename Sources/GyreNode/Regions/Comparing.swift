@@ -208,7 +208,7 @@ extension Node {
         _ question: ExchangeQuestion, of partition: Int, from node: NodeID, _ tag: UInt64, _ step: UInt32
     ) {
         switch question {
-        case .root, .leaves, .keys:
+        case .root, .gatedRoot, .leaves, .keys:
             guard partition < self.options.partitionCount, self.rank(in: partition) != nil,
                 !self.isRebuilding(self.trees.forest.shape.tokens(of: partition).lowerBound)
             else { return self.say(node, .exchanged(tag: tag, step: step, .overloaded)) }

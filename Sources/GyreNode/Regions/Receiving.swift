@@ -94,7 +94,9 @@ extension Node {
         // A bucket that needs more disks than the region's default must not hold up the link. Barriers wait for the rest.
         let needed = needs.all.lowered(to: self.quorums.each { $0.writes })
         if needed.isBelow(needs.all) { self.regions.mayOweCopies = true }
-        if change != nil, self.now.instant < self.notices.until || Siblings.latest(of: record)?.isCollection ?? false {
+        if let change, change.effect != .ballotOnly,
+            self.now.instant < self.notices.until || Siblings.latest(of: record)?.isCollection ?? false
+        {
             arrival.noteChange(at: place)
         }
         let isSame = digest == RecordDigest(of: record, name: name)

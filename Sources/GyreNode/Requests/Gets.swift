@@ -10,6 +10,8 @@ extension Node {
     /// Reads the own disk and asks others.
     mutating func beginGet(_ operation: GetOperation) {
         let index = self.gets.place(operation)
+        self.gets[index].readAt = self.now.wall
+        if operation.strictRequest != nil { self.gets[index].promised = self.promiseToWriters(of: operation.name) }
         // A second replica would send all of a large journal as well, or a value that is not wanted.
         if operation.wish.isLoad || operation.wish.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
@@ -106,6 +108,10 @@ extension Node {
         case .agreed(let record):
             let operation = self.gets.remove(index)
             guard operation.wish.suffices(record) else { return self.readWhole(operation) }
+            if self.mayRevive(record, after: operation), case .get(let get) = operation.strictRequest {
+                // A firm promise would make the next gets take the lock too.
+                return self.getUnderLock(get, operation.target, deadline: operation.deadline, isFirm: false)
+            }
             if record.readableBytes == 0,
                 operation.machine.answered.intersection(operation.replicas.primaries).isEmpty
             {
@@ -233,7 +239,9 @@ extension Node {
             if !latestOnly { siblings.hidingExpired(at: wall) } else if self.tombstones.mergesByRules {
                 siblings.merged(at: wall, hiddenNumbers: wish.knowsJournals)
             } else { siblings.showingLatest(at: wall) }
-        if shown.versions.isEmpty { return .notFound(context: shown.context) }
+        if shown.versions.isEmpty {
+            return .notFound(context: shown.context == .ofAbsence ? VersionVector() : shown.context)
+        }
         if wish.headOnly { shown = shown.withoutValues() }
         guard hidesJournals else { return .found(record: shown.encoded) }
         shown = shown.withoutJournals()

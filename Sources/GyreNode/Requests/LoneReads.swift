@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 package import GyreMessages
 import GyreRing
 package import NIOCore
@@ -18,6 +19,12 @@ extension Node {
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,
             self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
         else { return nil }
+        // A write in progress may extend the TTL.
+        if !self.locks.grants.isFree(name) || self.ballots.pendingWrites.contains(name),
+            Siblings.earliestExpiry(of: record) != nil
+        {
+            return nil
+        }
         self.counters.readsAnswered += 1
         return self.found(record, name, ReadOptions(headOnly: false), self.clocks.cluster.read(now).wall)
     }

@@ -17,6 +17,7 @@ extension Node {
     mutating func readOptions(for get: GetRequest) -> ReadOptions {
         var options = ReadOptions(headOnly: get.headOnly, journal: get.journal)
         options.isRaw = get.isRaw
+        options.hasExpiringFields = get.hasExpiringFields
         if !options.knowsJournals, self.storesLargeCollection(get.name) { options.after = .start }
         return options
     }

@@ -136,6 +136,10 @@ struct GetOperation {
     var machine: GetMachine
     /// The request if the key is strict. It is repeated under the lock if the replicas differ.
     let strictRequest: ClientRequest?
+    /// The highest promise that a replica has reported.
+    var promised = WriteBallot.zero
+    /// The cluster time before the first replica was read.
+    var readAt = WallTime(milliseconds: 0)
 
     var lookAt: Instant { (self.lookedAt ?? self.started).advanced(by: QuietPeers.patience) }
 }

@@ -345,6 +345,9 @@ extension Node {
         if case .stored = verdict {
             self.unlockSet(index, hasFailed: false)
         } else {
+            if self.puts[index].holdsLock, case .client = self.puts[index].target {
+                self.noteFailedSet(of: self.puts[index].name)
+            }
             self.unlockSet(index, hasFailed: true)
         }
     }

@@ -19,6 +19,8 @@ struct ReadOptions {
     var skipsValues = false
     /// See `GetRequest.isRaw`. The tail of a journal need not reach back to `after`.
     var isRaw = false
+    /// See `GetRequest.hasExpiringFields`.
+    var hasExpiringFields = false
 
     init(headOnly: Bool, journal mark: JournalMark? = nil) {
         let journal = mark == .head ? nil : mark

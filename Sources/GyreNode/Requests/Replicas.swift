@@ -38,7 +38,8 @@ extension Node {
             if self.isForeign(name.token) { self.tellRing(to: node, wantsRest: true) }
             return self.send(node, .fetched(tag: tag, .overloaded))
         }
-        let work = self.diskTag(.fetch(from: node, tag: tag, name: name))
+        let promised = self.promiseToWriters(of: name)
+        let work = self.diskTag(.fetch(from: node, tag: tag, name: name, promised: promised))
         self.store(.read(work, name, depth))
     }
 

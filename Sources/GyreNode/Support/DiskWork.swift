@@ -14,8 +14,8 @@ enum DiskWork {
     case proposal(from: NodeID, tag: UInt64, name: ObjectName, bytes: Int)
     /// Leasing ballots.
     case ballotLease(ceiling: UInt64)
-    /// Reading for another coordinator.
-    case fetch(from: NodeID, tag: UInt64, name: ObjectName)
+    /// Reading for another coordinator. `promised` is from before the read, which may miss a write that ends a promise.
+    case fetch(from: NodeID, tag: UInt64, name: ObjectName, promised: WriteBallot)
     /// Merging what a read found to be newer elsewhere.
     case readRepair(ObjectName)
     /// Reading what an owner lacks of a journal.
@@ -144,9 +144,9 @@ extension Node {
         case .proposal(let node, let tag, let name, let bytes):
             self.onProposalMerged(from: node, tag, name, bytes: bytes, outcome)
         case .ballotLease(let ceiling): self.onBallotsLeased(ceiling)
-        case .fetch(let node, let tag, let name):
+        case .fetch(let node, let tag, let name, let promised):
             self.counters.replicaReads += 1
-            self.send(node, .fetched(tag: tag, self.fetchOutcome(outcome, name)))
+            self.send(node, .fetched(tag: tag, self.fetchOutcome(outcome, name), promised: promised))
         case .readRepair(let name):
             if case .merged(_, _, let change) = outcome { self.noteChange(change, of: name) }
             if case .refused(.corrupt) = outcome { self.beginHeal(name) }

@@ -8,6 +8,8 @@ import NIOCore
 extension Node {
     mutating func commit(_ own: Coordination, _ writes: [WriteRequest]) {
         do { for write in writes { try self.makeRecord(of: write, in: own) } } catch { return self.abort(own, error) }
+        // The next attempt closes the promise when it reads the key.
+        guard !own.leavesPromiseOpen else { return self.abort(own, .conflict) }
         guard own.isCarried(by: { own.holder($0) != nil }) else { return self.failForOwners(own) }
         let full = own.holders.filter { !self.hasRoom(at: $0, for: own) }
         guard

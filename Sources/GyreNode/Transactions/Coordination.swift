@@ -32,6 +32,8 @@ final class Coordination {
         var deferredRead: DeferredRead?
         /// The ballot of its write, if the key is strict.
         var proposal: WriteProposal?
+        /// Whether its read has left an open promise to the write.
+        var hasOpenPromise = false
         /// What is written.
         var record: ByteBuffer?
     }
@@ -99,6 +101,9 @@ final class Coordination {
     func holder(_ node: NodeID) -> Holder? { self.holders.first { $0.node == node } }
 
     var hasDeferredReads: Bool { self.keys.contains { $0.deferredRead != nil } }
+
+    /// Whether a key that is not written has an open promise.
+    var leavesPromiseOpen: Bool { self.keys.contains { $0.hasOpenPromise && $0.record == nil } }
 
     /// The first key from that place on of which too few owners count.
     func lacking(from place: Int = 0, _ counts: (NodeID) -> Bool) -> Key? {

@@ -257,6 +257,7 @@ extension Node {
         part.wanted = []
         part.voteRequest = nil
         part.uncompared = []
+        part.earlierPromises = [:]
         part.isInLine = false
         self.resumeDiskRequests(of: part)
         self.releaseLocks(of: part, from: 0)

@@ -21,6 +21,7 @@ extension Node {
             deadline: self.now.instant.advanced(by: Self.waitMost), trace: nil)
         operation.needs = self.needed(by: get) ?? (self.quorum.reads, 0)
         operation.transaction = own
+        operation.expectsWrite = own.defersValidation
         operation.strict = self.strictLock(in: get.name.bucket, isFirm: false)
         operation.readers = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
         if operation.readers.count < operation.needs.all, self.includeSlowOwners(after: own) {
@@ -96,6 +97,7 @@ extension Node {
             record = siblings.with(versions: versions).encoded
         }
         own.keys[place].read = (record, self.locks[index].read.at, self.locks[index].latest)
+        own.keys[place].hasOpenPromise = self.locks[index].strict?.leavesPromiseOpen ?? false
         own.keys[place].proposal = self.locks[index].strict.flatMap { strict in
             strict.ballot.map { WriteProposal(cluster: strict.cluster, ballot: $0.second, isPlainSet: false) }
         }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreStorage
 import NIOCore
@@ -141,6 +142,8 @@ final class Participation {
     /// The request that it is working on, and the reads of that request which the disk has not been asked for.
     var voteRequest: VoteRequest?
     var uncompared: ArraySlice<VoteRequest.Read> = []
+    /// The promises to other requests for the compared keys that it does not write.
+    var earlierPromises: [ObjectName: WriteBallot] = [:]
 
     var records: [NamedRecord] = []
     /// Records that are still to be checked or merged, and how many requests to the disk it waits for.

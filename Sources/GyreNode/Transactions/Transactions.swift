@@ -83,7 +83,7 @@ extension Node {
         case .commit(let id, let writes):
             if let own = self.takeUp(id, target) { self.commit(own, writes) }
         case .validate(let id):
-            guard self.transactions.requests[id]?.hasDeferredReads ?? true else {
+            guard self.transactions.requests[id].map({ $0.hasDeferredReads || $0.leavesPromiseOpen }) ?? true else {
                 return self.answer(target, .transacted)
             }
             if let own = self.takeUp(id, target) { self.commit(own, []) }

@@ -46,6 +46,11 @@ extension Node {
             }
             // The comparison must see every write that was accepted before the promise.
             for tag in self.ballots.pendingWrites.tags(of: name) { self.wait(for: tag, part) }
+            let promised = self.promiseToEndedLocks(of: name)
+            if promised > .zero { part.earlierPromises[name] = promised }
+        }
+        if !part.earlierPromises.isEmpty {
+            for written in request.preparation?.records ?? [] { part.earlierPromises[written.name] = nil }
         }
         if part.pending == 0 { self.continueValidation(of: request, in: part) }
     }
@@ -57,7 +62,9 @@ extension Node {
             let name = part.names[Int(read.position)]
             let tag = self.diskTag(.transaction(.compare(part, name, digest: read.digest)))
             self.wait(for: tag.rawValue, part)
-            self.effects.append(.store(.read(tag, name, .digest)))
+            // Only the stored ballot tells whether a promise is open.
+            let depth: ReadDepth = part.earlierPromises[name] == nil ? .digest : .tail(after: .start)
+            self.effects.append(.store(.read(tag, name, depth)))
         }
         part.uncompared = part.uncompared.dropFirst(TransactionState.pieceMax)
         guard part.pending == 0 else { return }
@@ -70,8 +77,16 @@ extension Node {
 
     /// The disk has returned the digest of a record that the coordinator has read elsewhere.
     mutating func onCompared(_ name: ObjectName, in part: Participation, expected: UInt64, _ outcome: StorageOutcome) {
-        let found = self.fetchOutcome(outcome, name)
-        guard part.phase == .locking, found != (expected == 0 ? .absent : .digest(expected)) else { return }
+        var found = self.fetchOutcome(outcome, name)
+        var stored = WriteBallot.zero
+        if case .record(let record, let digest) = outcome, let cluster = self.clusterID {
+            found = .digest(digest.rawValue)
+            stored = Siblings.ballot(of: cluster, in: record)
+        }
+        let hasOpenPromise = part.earlierPromises[name, default: .zero] > stored
+        guard part.phase == .locking, hasOpenPromise || found != (expected == 0 ? .absent : .digest(expected)) else {
+            return
+        }
         self.decline(part, hasOtherRecords: true)
     }
 

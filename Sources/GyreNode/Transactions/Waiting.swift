@@ -144,7 +144,9 @@ extension Node {
                 : !part.isBypassed && part.records.contains { tokens.contains($0.name.token) }
         }
         var filling: FillingGate?
-        if case .exchange(_, _, .node(let node, _, _)) = question {
+        if case .exchange(.gatedRoot, _, .node) = question {
+            filling = self.gate(about: tokens)
+        } else if case .exchange(_, _, .node(let node, _, _)) = question {
             filling = self.fillingGate(for: node, about: tokens)
         }
         guard !parts.isEmpty || filling != nil else { return self.answer(question, isLate: false) }

@@ -76,8 +76,10 @@ final class Watches {
         for entry in self.open.values {
             for (name, version) in entry.watch.versions {
                 guard let digest = digests[name.token] else { continue }
-                let seen = Siblings(context: version.context, sorted: []).encoded
-                guard digest != Siblings.hash(seen, seed: name.token.rawValue) else { continue }
+                let isKnown = [version.context, .ofAbsence].contains { context in
+                    digest == Siblings.hash(Siblings(context: context, sorted: []).encoded, seed: name.token.rawValue)
+                }
+                guard !isKnown else { continue }
                 if !version.context.isEmpty, service.host.usesBallots(in: name.bucket) {
                     doubted[name, default: []].append(entry.watch)
                 } else {

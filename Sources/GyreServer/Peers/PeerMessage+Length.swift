@@ -5,7 +5,7 @@ extension PeerMessage {
     /// The bytes of the records and values that it carries.
     var recordBytes: Int {
         switch self {
-        case .replicate(_, _, let record, _, _), .hint(_, _, _, let record), .fetched(_, .record(let record)):
+        case .replicate(_, _, let record, _, _), .hint(_, _, _, let record), .fetched(_, .record(let record), _):
             record.readableBytes
         case .forward(_, _, let request): request.valueBytes
         case .forwarded(_, let response): response.recordBytes

@@ -50,7 +50,7 @@ final class PeerSpans {
             self.asked[Key(node: node, tag: tag)] = Entry(span: span, began: now)
             return .traced(span.trace, question)
         case .replicated(let tag, let outcome): self.end(&self.served, node, tag, outcome)
-        case .fetched(let tag, let outcome): self.end(&self.served, node, tag, outcome)
+        case .fetched(let tag, let outcome, _): self.end(&self.served, node, tag, outcome)
         case .forwarded(let tag, let response): self.end(&self.served, node, tag, response)
         default: break
         }
@@ -70,7 +70,7 @@ final class PeerSpans {
             self.served[Key(node: node, tag: tag)] = Entry(span: span, began: now)
             return .traced(span.trace, question)
         case .replicated(let tag, let outcome): self.end(&self.asked, node, tag, outcome)
-        case .fetched(let tag, let outcome): self.end(&self.asked, node, tag, outcome)
+        case .fetched(let tag, let outcome, _): self.end(&self.asked, node, tag, outcome)
         case .forwarded(let tag, let response): self.end(&self.asked, node, tag, response)
         default: break
         }

@@ -1,6 +1,7 @@
 import BitCollections
 import GyreBase
 import GyreCausality
+import GyreMessages
 import GyreStorage
 import NIOCore
 
@@ -263,7 +264,7 @@ struct KeyHistory: Sendable {
 
     /// Whether an entry of a context is a dot of this key. That of a clear may end just before one.
     private func isKnown(_ entry: Dot) -> Bool {
-        self.indices[entry] != nil
+        self.indices[entry] != nil || VersionVector.ofAbsence.covers(entry)
             || self.isCleared && self.indices[Dot(node: entry.node, counter: entry.counter + 1)] != nil
     }
 

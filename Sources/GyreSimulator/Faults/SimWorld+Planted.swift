@@ -61,7 +61,7 @@ extension SimWorld {
     func apparentSender(of message: PeerMessage, from: Int, to: Int) -> NodeID {
         let tag: UInt64
         switch message {
-        case .replicated(let number, _), .fetched(let number, _): tag = number
+        case .replicated(let number, _), .fetched(let number, _, _): tag = number
         default: return self.nodes[from].id
         }
         let key = RedirectionKey(node: to, tag: tag)

@@ -61,7 +61,7 @@ extension SimWorld {
         switch message {
         case .lock(.acquireAndRead(let tag, _, let name)), .lock(.acquire(let tag, _, let name)):
             self.redis.earlyReads[tag] = self.nodes.map { $0.disk.siblings(name) }
-        case .fetched(let tag, _):
+        case .fetched(let tag, _, _):
             guard let held = self.redis.earlyReads[tag]?[index] else { break }
             return .fetched(tag: tag, held.isEmpty ? .absent : .record(held.encoded))
         default: break

@@ -174,6 +174,8 @@ final class SimRedisHost: RedisHost {
     func release(_ lock: RequestID) { self.feed(.release(lock)) }
     func renew(_ lock: RequestID) { self.feed(.renew(lock)) }
 
+    func leavesPromiseOpen(_ lock: RequestID) -> Bool { self.machine.life?.node.leavesPromiseOpen(lock) ?? true }
+
     func leaseLeft(of lock: RequestID) -> TimeSpan {
         let now = self.instant
         if self.skippedLocks.contains(lock) { return .seconds(1) }

@@ -38,7 +38,7 @@ enum MessageKind: String, CaseIterable, Sendable {
         case .lock, .fetched: self = .answer
         case .fetch, .fetchTail: self = .fetch
         case .replicate(_, _, _, _, .proposal): self = .proposal
-        case .replicate(_, _, _, _, .confirmation): self = .confirmation
+        case .replicate(_, _, _, _, .confirmation), .replicate(_, _, _, _, .reaffirmation): self = .confirmation
         case .replicate, .hint: self = .copy
         case .replicated: self = .ack
         case .forward, .forwarded: self = .forward

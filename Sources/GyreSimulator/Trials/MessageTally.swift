@@ -62,7 +62,7 @@ struct MessageTally: Sendable {
         case .forward(let tag, _, .get(let get)) where get.name.bucket == ScriptKeys.bucket:
             self.scriptReads.insert(Request(sender: sender, receiver: receiver, tag: tag))
             purpose = .scriptCache
-        case .fetched(let tag, _), .forwarded(let tag, _):
+        case .fetched(let tag, _, _), .forwarded(let tag, _):
             let request = Request(sender: receiver, receiver: sender, tag: tag)
             if self.scriptReads.remove(request) != nil { purpose = .scriptCache }
         default:

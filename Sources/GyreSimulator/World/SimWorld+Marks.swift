@@ -11,7 +11,7 @@ extension SimWorld {
         case .records: self.mark(.exchangeFetched)
         case .merge: self.mark(.exchangeSent)
         case .objects: self.mark(.exchangeCopied)
-        case .root, .leaves, .keys, .suspect: break
+        case .root, .gatedRoot, .leaves, .keys, .suspect: break
         }
     }
 }

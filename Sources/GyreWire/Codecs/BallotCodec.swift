@@ -8,6 +8,7 @@ import GyreMessages
 /// - 0 copy: merges the record. This is the role of all repairs, and of all writes to keys that are not strict.
 /// - 1 proposal: accepts the ballot of the record, unless it has stored or promised a higher one
 /// - 2 confirmation: accepts the ballot only while the lock stands to which it has promised that ballot
+/// - 3 reaffirmation (format 26): as 2, but the replica does not report it to the change feed
 ///
 /// A proposal has four additional outcomes:
 ///
@@ -30,6 +31,18 @@ extension RecordRole {
         guard byte != 0, let need = DiskNeed(rawValue: byte & 0x0F) else { throw .invalid(field: "disk need") }
         guard let role = RecordRole(rawValue: byte >> 4) else { throw .invalid(field: "record role") }
         return (role, need)
+    }
+}
+
+extension WriteBallot {
+    private static let encodedBytes = 16
+
+    /// Reads the ballot at the end of a message, which omits a ballot of zero.
+    static func decodeLast(from buffer: inout ByteReader) throws(DecodeError) -> WriteBallot {
+        guard buffer.readableBytes >= Self.encodedBytes else { return .zero }
+        let ballot = try WriteBallot(decoding: &buffer)
+        guard ballot > .zero else { throw .invalid(field: "ballot") }
+        return ballot
     }
 }
 

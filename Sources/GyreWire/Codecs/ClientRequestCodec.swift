@@ -7,7 +7,7 @@ import NIOCore
 ///
 /// - 1 put: id, name, seen, u8 flags, quorum W, quorum PW, [varint TTL in ms], [u64 hybrid time], [u64 cluster ID,
 ///   write ballot], metadata, counted value
-/// - 2 get: name, quorum R, quorum PR, flag omit values (`headOnly`)
+/// - 2 get: name, quorum R, quorum PR, u8 flags: 1 omit values (`headOnly`), 2 `hasExpiringFields` (format 26)
 /// - 3 delete: id, name, seen, quorum W, quorum PW
 /// - 4 status
 /// - 5 locate: name
@@ -326,20 +326,29 @@ extension DeleteRequest {
 }
 
 extension GetRequest {
-    /// Appends name, R, PR, and whether values are left out.
+    private enum Flag {
+        // On the wire; never renumber.
+        static let headOnly: UInt8 = 0x01
+        static let hasExpiringFields: UInt8 = 0x02
+    }
+
+    /// Appends name, R, PR, and one byte of flags.
     func encode(into buffer: inout ByteWriter) {
         self.name.encode(into: &buffer)
         self.reads.encode(into: &buffer)
         self.primaryReads.encode(into: &buffer)
-        buffer.writeFlag(self.headOnly)
+        buffer.writeInteger((self.headOnly ? Flag.headOnly : 0) | (self.hasExpiringFields ? Flag.hasExpiringFields : 0))
     }
 
     /// Reads what `encode` wrote.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init(
             name: try ObjectName(decoding: &buffer), reads: try QuorumSize(decoding: &buffer),
-            primaryReads: try QuorumSize(decoding: &buffer), headOnly: try buffer.readFlag()
-        )
+            primaryReads: try QuorumSize(decoding: &buffer))
+        let flags = try buffer.readFixed(as: UInt8.self)
+        guard flags & ~(Flag.headOnly | Flag.hasExpiringFields) == 0 else { throw .invalid(field: "flag") }
+        self.headOnly = flags & Flag.headOnly != 0
+        self.hasExpiringFields = flags & Flag.hasExpiringFields != 0
     }
 }
 

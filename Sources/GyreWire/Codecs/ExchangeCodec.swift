@@ -11,6 +11,7 @@ import NIOCore
 /// - 5 merge: named records
 /// - 6 suspect: u16 leaf. Not answered.
 /// - 7 objects: as 3
+/// - 8 gated root (format 26): as 1
 ///
 /// Questions and answers share these fields:
 ///
@@ -27,6 +28,7 @@ extension ExchangeQuestion {
         static let merge: UInt8 = 5
         static let suspect: UInt8 = 6
         static let objects: UInt8 = 7
+        static let gatedRoot: UInt8 = 8
     }
 
     /// Appends the kind, then what belongs to it.
@@ -34,6 +36,9 @@ extension ExchangeQuestion {
         switch self {
         case .root(let root):
             buffer.writeInteger(Kind.root)
+            buffer.writeInteger(root)
+        case .gatedRoot(let root):
+            buffer.writeInteger(Kind.gatedRoot)
             buffer.writeInteger(root)
         case .leaves(let mask):
             buffer.writeInteger(Kind.leaves)
@@ -61,6 +66,7 @@ extension ExchangeQuestion {
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.root: self = .root(try buffer.readFixed(as: UInt64.self))
+        case Kind.gatedRoot: self = .gatedRoot(try buffer.readFixed(as: UInt64.self))
         case Kind.leaves: self = .leaves(mask: try buffer.readFixed(as: UInt32.self))
         case Kind.keys:
             let (first, last, after) = try buffer.readRange()

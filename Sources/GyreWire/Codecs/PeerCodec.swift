@@ -10,7 +10,8 @@ import NIOCore
 /// - 0x21 replicated: u64 tag, u8 outcome: 1 durable, 2 overloaded, 3 corrupt, 4 malformed, 5 hints full, 6 to 9 for a
 ///   proposal (`BallotCodec.swift`)
 /// - 0x22 fetch: u64 tag, name, flag whole record
-/// - 0x23 fetched: u64 tag, type: 1 counted record, 2 u64 digest, 3 absent, 4 corrupt, 5 overloaded
+/// - 0x23 fetched: u64 tag, type: 1 counted record, 2 u64 digest, 3 absent, 4 corrupt, 5 overloaded. From format 26, the
+///   promised write ballot follows unless it is zero.
 /// - 0x24 forward: u64 tag, u32 timeout in ms, request
 /// - 0x25 forwarded: u64 tag, response
 /// - 0x26 membership: membership message
@@ -105,7 +106,7 @@ extension PeerMessage {
             name.encode(into: &buffer)
             mark.encode(into: &buffer)
         case .behind(_, let mark): mark.encode(into: &buffer)
-        case .fetched(_, let outcome): outcome.encode(into: &buffer)
+        case .fetched(_, let outcome, let promised): outcome.encode(promised: promised, into: &buffer)
         case .forward(_, let timeoutMilliseconds, let request):
             buffer.writeInteger(timeoutMilliseconds)
             try request.encode(into: &buffer)
@@ -162,7 +163,7 @@ extension PeerMessage {
     private var tag: UInt64? {
         switch self {
         case .replicate(let tag, _, _, _, _), .replicated(let tag, _), .fetch(let tag, _, _), .fetchTail(let tag, _, _),
-            .behind(let tag, _), .fetched(let tag, _), .forward(let tag, _, _), .forwarded(let tag, _),
+            .behind(let tag, _), .fetched(let tag, _, _), .forward(let tag, _, _), .forwarded(let tag, _),
             .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
             .listed(let tag, _), .cut(let tag, _), .clockProbe(let tag, _):
@@ -234,7 +235,8 @@ extension PeerMessage {
             let name = try ObjectName(decoding: &buffer)
             return .fetchTail(tag: tag, name: name, after: try JournalMark(decoding: &buffer))
         case .behind: return .behind(tag: tag, try JournalMark(decoding: &buffer))
-        case .fetched: return .fetched(tag: tag, try FetchOutcome(decoding: &buffer))
+        case .fetched:
+            return try .fetched(tag: tag, FetchOutcome(decoding: &buffer), promised: .decodeLast(from: &buffer))
         case .forward:
             let timeout = try buffer.readFixed(as: UInt32.self)
             return .forward(
@@ -382,8 +384,8 @@ extension FetchOutcome {
         static let overloaded: UInt8 = 5
     }
 
-    /// Appends the kind, then what belongs to it.
-    func encode(into buffer: inout ByteWriter) {
+    /// Appends the kind, what belongs to it, and the promised ballot (16 bytes) unless it is zero.
+    func encode(promised: WriteBallot, into buffer: inout ByteWriter) {
         switch self {
         case .record(let record):
             buffer.writeInteger(Kind.record)
@@ -395,9 +397,10 @@ extension FetchOutcome {
         case .corrupt: buffer.writeInteger(Kind.corrupt)
         case .overloaded: buffer.writeInteger(Kind.overloaded)
         }
+        if promised > .zero { promised.encode(into: &buffer) }
     }
 
-    /// Reads what `encode` wrote; the record is a slice, not looked into.
+    /// Reads what `encode` wrote before the ballot; the record is a slice, not looked into.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.record: self = .record(try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax))

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreCausality
 package import GyreMessages
 
 extension PeerMessage {
@@ -7,6 +8,7 @@ extension PeerMessage {
     /// A peer that does not support locks is asked for a digest instead, and its answer counts as a grant. Such a peer cannot
     /// prevent two nodes from holding the same lock.
     package func downgraded(to format: FormatVersion) -> PeerMessage? {
+        if format < .openPromises, let older = self.withoutOpenPromises { return older.downgraded(to: format) }
         switch self {
         case .traced(let trace, let question):
             guard let known = question.downgraded(to: format) else { return nil }
@@ -72,6 +74,21 @@ extension PeerMessage {
             get.journal = nil
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
         default: return self
+        }
+    }
+
+    /// The message for a peer that does not know open promises; nil if it is the same.
+    private var withoutOpenPromises: PeerMessage? {
+        switch self {
+        case .fetched(let tag, let outcome, let promised) where promised > .zero: return .fetched(tag: tag, outcome)
+        case .replicate(let tag, let name, let record, let need, .reaffirmation):
+            return .replicate(tag: tag, name: name, record: record, need: need, role: .confirmation)
+        case .exchange(let tag, let step, let partition, .gatedRoot(let root)):
+            return .exchange(tag: tag, step: step, partition: partition, .root(root))
+        case .forward(let tag, let milliseconds, .get(var get)) where get.hasExpiringFields:
+            get.hasExpiringFields = false
+            return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
+        default: return nil
         }
     }
 }

@@ -1,0 +1,42 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+
+/// Strict keys that were read under a lease and are not written (docs/internals/strict-keys.md).
+extension Execution {
+    /// For a hash with more fields, a transaction costs less than a search for the next expiry.
+    private static let searchedFieldsMax = 4_096
+
+    /// Runs the work again if an earlier write could still contradict its result. Returns whether it has done so.
+    func repeatUnlessReadsAreFinal(isWriting: Bool) -> Bool {
+        guard self.way == .leases else { return false }
+        let store = self.executor.store
+        for place in self.transaction.keys.indices where !isWriting || !self.transaction.keys[place].needsWrite {
+            let key = self.transaction.keys[place]
+            guard let lock = key.lock, store.usesBallots(in: key.name.bucket) else { continue }
+            if self.defersValidation, store.leavesPromiseOpen(lock) {
+                self.defersValidation = false
+                self.beginAgain()
+                return true
+            }
+            guard self.mayHaveFieldExpiredDuringRead(of: key) else { continue }
+            // The lease may have ended before that expiry. A transaction checks its locks afterward, but it would ignore
+            // the quorums of a sender.
+            if self.sender == nil {
+                self.mode.formUnion([.exclusive, .atomic])
+                self.beginAgain()
+            } else {
+                self.retry()
+            }
+            return true
+        }
+        return false
+    }
+
+    private func mayHaveFieldExpiredDuringRead(of key: KeyState) -> Bool {
+        let began = self.leaseRequestedAt.milliseconds
+        guard began < key.now, let fields = key.members, fields.hasExpiringMembers else { return false }
+        if self.sender == nil, fields.count(at: 0) > Self.searchedFieldsMax { return true }
+        return fields.nextExpiry(after: began).map { $0 <= key.now } ?? false
+    }
+}

@@ -1,0 +1,62 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreRing
+
+/// The promises that a node has forgotten. They count as open for every key of a partition, until the node has fetched
+/// from all other owners what was proposed under them (docs/internals/strict-keys.md).
+struct OpenFloor {
+    /// The pause after a comparison has failed midway, as it does repeatedly on a full disk.
+    static let failurePause = TimeSpan.seconds(2)
+
+    /// At least the highest of these promises.
+    let ballot: WriteBallot
+    /// The comparisons in progress, and the state of the ring for which they were planned.
+    fileprivate var plan: (purpose: ExchangePurpose, generation: UInt64)?
+    /// For each open partition, the owners that remain to be compared. All partitions are open before the first plan.
+    fileprivate var waiting: [Int: [NodeID]] = [:]
+
+    init(ballot: WriteBallot) { self.ballot = ballot }
+
+    fileprivate func isOpen(in partition: Int) -> Bool { self.plan == nil || self.waiting[partition] != nil }
+}
+
+extension Node {
+    /// The floor if it is open for keys with this token, and otherwise zero.
+    func openFloor(at token: Token) -> WriteBallot {
+        guard let floor = self.ballots.openFloor, floor.isOpen(in: self.ring.partition(of: token).index) else {
+            return .zero
+        }
+        return floor.ballot
+    }
+
+    /// Plans the comparisons for an open floor. A ring change moves records between owners, so they start again after it.
+    mutating func planFloorComparisons() {
+        guard var floor = self.ballots.openFloor, floor.plan?.generation != self.ringChange.generation else { return }
+        self.healing.plans.removeAll { $0.purpose.closesFloor }
+        guard self.otherRing == nil else { return }
+        var waiting: [Int: [NodeID]] = [:]
+        for partition in 0..<self.options.partitionCount where floor.isOpen(in: partition) {
+            let owners = self.ring.owners(of: PartitionID(index: partition))
+            if owners.count > 1, owners.contains(self.me) { waiting[partition] = owners.filter { $0 != self.me } }
+        }
+        let purpose = ExchangePurpose.openFloor(plan: self.transactions.nextTag())
+        floor.plan = (purpose, self.ringChange.generation)
+        floor.waiting = waiting
+        self.ballots.openFloor = waiting.isEmpty ? nil : floor
+        guard !waiting.isEmpty, self.trees.options.isOn, self.options.exchange.comparesMissedWrites else { return }
+        let pairs = self.roundsOfPairs(waiting, ownersMost: waiting.values.map(\.count).max() ?? 0)
+        self.healing.plans.append(
+            ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: pairs, patientUntil: .distantFuture))
+    }
+
+    /// This node has merged all records of strict keys that one owner had in a partition.
+    mutating func noteComparedForFloor(_ exchange: ExchangeOperation) {
+        guard let plan = self.ballots.openFloor?.plan, plan == (exchange.purpose, self.ringChange.generation),
+            var floor = self.ballots.openFloor.take()
+        else { return }
+        let others = floor.waiting[exchange.partition, default: []].filter { $0 != exchange.peer }
+        floor.waiting[exchange.partition] = others.isEmpty ? nil : others
+        self.ballots.openFloor = floor.waiting.isEmpty ? nil : floor
+    }
+}

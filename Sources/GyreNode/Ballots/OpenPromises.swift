@@ -1,0 +1,122 @@
+import GyreBase
+import GyreCausality
+package import GyreMessages
+import GyreRing
+import NIOCore
+
+/// A promise is open while it exceeds the stored ballot. Another owner may then store a write that was made under it, and
+/// only a higher ballot keeps that write from taking effect later (docs/internals/strict-keys.md).
+extension Node {
+    // MARK: - Owners
+
+    /// The highest ballot under which a lock that has ended here may have written the key.
+    func promiseToEndedLocks(of name: ObjectName) -> WriteBallot {
+        let earlier = self.ballots.promises.isEmpty ? nil : self.ballots.promises[name]?.earlier
+        return max(earlier ?? .zero, self.openFloor(at: name.token))
+    }
+
+    /// The same, including the present holder of the lock. An owner reports this to a read without a lock.
+    func promiseToWriters(of name: ObjectName) -> WriteBallot {
+        let ended = self.promiseToEndedLocks(of: name)
+        guard !self.locks.grants.isFree(name) else { return ended }
+        // A transaction may run its commands before it tells this owner its ballot.
+        if self.locks.grants.holder(of: name) != nil { return WriteBallot(number: .max, proposer: .max) }
+        guard let current = self.ballots.promises[name]?.current, current.isFirm else { return ended }
+        return max(ended, current.lastBallot)
+    }
+
+    /// Continues the background work that closes promises. Called with every tick.
+    mutating func closeOpenPromises() {
+        guard self.diskFormat >= .ballots, !self.isNoMember else { return }
+        self.planFloorComparisons()
+        self.closeFailedSets()
+    }
+
+    // MARK: - Readers
+
+    /// An owner has reported a promise to the get or the lock with this tag.
+    mutating func notePromise(_ ballot: WriteBallot, forRead tag: UInt64) {
+        guard ballot > .zero else { return }
+        if let index = self.gets.index(of: tag) {
+            self.gets[index].promised = max(self.gets[index].promised, ballot)
+        } else if let index = self.locks.index(of: tag), var strict = self.locks[index].strict {
+            strict.promised = max(strict.promised, ballot)
+            self.locks[index].strict = strict
+        }
+    }
+
+    /// Whether a locked read has met an open promise that this cluster may close.
+    mutating func findsOpenPromise(_ index: Int, above stored: WriteBallot, in record: ByteBuffer) -> Bool {
+        let name = self.locks[index].name
+        guard let strict = self.locks[index].strict, max(strict.promised, self.ballots.failedSets[name]) > stored
+        else { return false }
+        guard self.isWrittenByOtherRegion(name, record, than: strict.cluster) else { return true }
+        self.ballots.failedSets.remove(name)
+        return false
+    }
+
+    /// Whether an earlier write could still take effect if nothing is written under the lock of this request.
+    package mutating func leavesPromiseOpen(_ id: RequestID) -> Bool {
+        guard let index = self.locks.tags[id].flatMap({ self.locks.index(of: $0) }) else { return true }
+        return self.locks[index].strict?.leavesPromiseOpen ?? false
+    }
+
+    /// A ballot must not pin the versions of another region, which would restore them after that region has replaced them.
+    private mutating func isWrittenByOtherRegion(_ name: ObjectName, _ record: ByteBuffer, than cluster: ClusterID)
+        -> Bool
+    {
+        guard self.isLinked else { return false }
+        if case .readOnly = self.refusal(ofWritesTo: name.bucket) { return true }
+        // A missing key has no versions, and the read itself reports a corrupt record.
+        guard let siblings = try? Siblings(encoded: record) else { return false }
+        let pinned = siblings.ballots.entries.first { $0.cluster == cluster }?.pinned ?? []
+        let members = self.ring.members.map(\.node)
+        return siblings.versions.contains { !pinned.contains($0.dot) && $0.dot.node.writer(among: members) == nil }
+    }
+
+    // MARK: - Expiry
+
+    /// Whether a strict get would report an expiry that a write, which its replicas have not shown, may undo.
+    func mayRevive(_ record: ByteBuffer, after get: GetOperation) -> Bool {
+        guard get.strictRequest != nil, !get.wish.isRaw, let cluster = self.clusterID else { return false }
+        if Self.expires(record, after: get.readAt, by: self.now.wall) { return true }
+        return get.promised > .zero && get.promised > Siblings.ballot(of: cluster, in: record)
+            && get.wish.reportsExpiry(in: record, at: self.now.wall)
+    }
+
+    /// Whether a version of the record expires within this interval.
+    static func expires(_ record: ByteBuffer, after start: WallTime, by end: WallTime) -> Bool {
+        guard start < end, let earliest = Siblings.earliestExpiry(of: record), earliest <= end else { return false }
+        return (try? Siblings(encoded: record))?.versions.contains { $0.isExpired(at: end) && !$0.isExpired(at: start) }
+            ?? false
+    }
+}
+
+extension LockOperation {
+    /// Whether its read has to close an open promise, because no write under its ballot is expected to follow.
+    func closesPromises(over record: ByteBuffer, at now: WallTime) -> Bool {
+        switch self.chore {
+        case .get: return self.wish.reportsExpiry(in: record, at: now)
+        case .closePromises: return true
+        case .clear, .settle, .verify: return false
+        case nil:
+            guard let put = self.put?.asPut else { return !self.expectsWrite }
+            return record.readableBytes == 0 ? put.metadata.isEnding : put.ifAbsent
+        }
+    }
+}
+
+extension ReadOptions {
+    /// Whether the reader may learn from this record that a value or a hash field has expired.
+    fileprivate func reportsExpiry(in record: ByteBuffer, at now: WallTime) -> Bool {
+        guard !self.isRaw, let versions = try? Siblings(encoded: record).versions else { return false }
+        return versions.contains { version in
+            guard !version.metadata.isEnding else { return false }
+            if version.isExpired(at: now) { return true }
+            guard version.collectionKind == .hash, !self.headOnly else { return false }
+            if version.journal != nil, self.knowsJournals, versions.count == 1 { return self.hasExpiringFields }
+            guard !version.isLargeJournal, let fields = Collection(version) else { return false }
+            return fields.count(at: now.milliseconds) < fields.count(at: 0)
+        }
+    }
+}
