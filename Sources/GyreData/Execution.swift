@@ -82,6 +82,7 @@ package final class Execution {
     private var appliedAt = Instant.start
     var forwardAt = Instant.start
     var renewAt = Instant.start
+    var ticket: AdmissionWindow.Ticket?
 
     init(
         _ executor: Executor, _ names: [ObjectName], _ mode: Executor.Mode, jobs: [Executor.Job] = [],
@@ -322,6 +323,7 @@ package final class Execution {
     // MARK: - Applying
 
     private func apply(to keys: some Sequence<KeyState>) {
+        self.ticket?.hasLocks = true
         var transaction = Transaction(
             at: self.executor.store.clusterTime, seed: self.executor.random.next(),
             wantsEvents: self.executor.wantsEvents)
@@ -441,9 +443,12 @@ package final class Execution {
             return
         }
         let refused = error.map { self.sortOut(queue, after: $0) } ?? []
-        for job in self.jobs { job.work.finish(error) }
-        for job in refused { job.work.finish(.notRun) }
+        // The queues for locks are part of an overload, and a timeout in them does not mean that a node has failed.
+        let overload: ExecutionError? = error == .busy && self.ticket?.sawOverload == true ? .failed(.overloaded) : nil
+        for job in self.jobs { job.work.finish(overload ?? error) }
+        for job in refused { job.work.finish(overload ?? .notRun) }
         self.executor.advanceTransactions(queue)
+        self.ticket.take()?.release(at: self.executor.store.instant)
     }
 
     /// An error that one of several jobs may have caused must not fail the others, so each runs again by itself. Returns the waiting jobs that would

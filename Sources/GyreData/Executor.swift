@@ -70,7 +70,8 @@ package enum ExecutionError: Error, Hashable, Sendable {
     package func mayBeCausedByOneCommand(after span: TimeSpan) -> Bool {
         switch self {
         case .failed(.unavailable), .failed(.clocksDisagree): span < Execution.slowFailure
-        case .abandoned, .tooLarge, .notAtomic, .key, .failed(.tooLarge), .failed(.diskFull), .failed(.overloaded): true
+        case .abandoned, .tooLarge, .notAtomic, .key, .failed(.tooLarge), .failed(.diskFull): true
+        case .failed(.overloaded): span < AdmissionWindow.waitMax
         case .failed(.readOnly), .failed(.longList), .failed(.corrupt), .failed(.missingSegment), .failed(.badRequest):
             true
         case .failed, .partial, .notRun, .lockLost, .busy: false
@@ -104,6 +105,8 @@ package final class Executor {
         package static let atomic = Mode(rawValue: 8)
         /// It shares its transaction with no other work.
         static let alone = Mode(rawValue: 16)
+        /// It is the node's own work, for which an admitted transaction or another region may be waiting.
+        static let skipsAdmission = Mode(rawValue: 32)
     }
 
     /// Work with its keys, sorted.
@@ -124,6 +127,8 @@ package final class Executor {
         fileprivate var names: [ObjectName] = []
         /// How many executions are to begin; more than one while one ends within its own beginning.
         fileprivate var turns = 0
+        /// The room that waiting transactions take in the admission windows.
+        fileprivate var tickets: [AdmissionWindow.Ticket] = []
     }
 
     /// Lets a collection expire if it is hollow.
@@ -179,6 +184,9 @@ package final class Executor {
     var collectionRounds: UInt64 = 0
     private var fieldExpiries: [ObjectName: UInt64] = [:]
     private var nextFieldExpiry = UInt64.max
+    private let window = AdmissionWindow()
+    /// For transactions that cannot do without a slow owner, so that they do not hold up the others.
+    private let slowOwnerWindow = AdmissionWindow()
 
     /// `client` names this process among the clients of all nodes.
     package init(_ store: any Store, memory: any Memory, timeouts: Timeouts, client: UInt64) {
@@ -203,12 +211,26 @@ package final class Executor {
     package func run(_ work: any Work, on names: [ObjectName], _ mode: Mode) {
         let job = Job(work: work, names: names.count > 1 ? Set(names).sorted() : names, mode: mode)
         guard !mode.contains(.readOnly) else { return Execution(self, job.names, mode, jobs: [job]).begin() }
-        let isPlain = !mode.contains(.exclusive)
+        guard let window = self.admissionWindow(for: job.names, mode) else { return self.enqueue(job) }
+        // Admission comes first. Jobs that joined while they waited for it would lock many keys at once, and block the
+        // transactions of other nodes.
+        window.awaitRoom(at: self.store.instant) { [unowned self, unowned window] isAdmitted in
+            if isAdmitted { self.enqueue(job, admittedBy: window) } else { work.finish(.failed(.overloaded)) }
+        }
+    }
+
+    /// Begins a job, or queues it behind the execution that has one of its keys.
+    private func enqueue(_ job: Job, admittedBy window: AdmissionWindow? = nil) {
+        let isPlain = !job.mode.contains(.exclusive)
         invariant(!isPlain || job.names.count == 1, "work on several keys cannot begin again")
         if let queue = isPlain
             ? self.queues[job.names[0]] : job.names.lazy.compactMap({ self.transactionQueues[$0] }).first
         {
-            guard queue.waiting.count < Self.waitingMax else { return work.finish(.failed(.overloaded)) }
+            guard queue.waiting.count < Self.waitingMax else { return job.work.finish(.failed(.overloaded)) }
+            // Any number of transactions on one hot key run as one, so only the first of them takes room.
+            if let window, queue.waiting.last.map({ Set($0.names).isDisjoint(with: job.names) }) ?? true {
+                queue.tickets.append(window.occupy(keyCount: job.names.count, at: self.store.instant))
+            }
             return queue.waiting.append(job)
         }
         let queue = Queue()
@@ -239,6 +261,7 @@ package final class Executor {
 
     private func beginJoined(_ queue: Queue) {
         for name in queue.names.takeAll() { self.transactionQueues[name] = nil }
+        for ticket in queue.tickets.takeAll() { ticket.end(at: self.store.instant) }
         guard let first = queue.waiting.first else { return }
         var (jobs, names, mode) = ([first], first.names, first.mode)
         for job in queue.waiting.dropFirst() {
@@ -251,7 +274,16 @@ package final class Executor {
         if jobs.count > 1 { names = Set(names).sorted() }
         queue.names = names.filter { self.transactionQueues[$0] == nil }
         for name in queue.names { self.transactionQueues[name] = queue }
-        Execution(self, names, mode, jobs: jobs, queue: queue).begin()
+        let execution = Execution(self, names, mode, jobs: jobs, queue: queue)
+        let window = self.admissionWindow(for: names, mode)
+        execution.ticket = window?.occupy(keyCount: names.count, jobCount: jobs.count, at: self.store.instant)
+        execution.begin()
+    }
+
+    /// Nil for work that never waits for admission.
+    private func admissionWindow(for names: [ObjectName], _ mode: Mode) -> AdmissionWindow? {
+        guard mode.contains(.exclusive), !mode.contains(.skipsAdmission) else { return nil }
+        return self.store.needsSlowOwner(names) ? self.slowOwnerWindow : self.window
     }
 
     /// Whether these keys can be one atomic transaction. If not, that is counted.
@@ -273,6 +305,8 @@ package final class Executor {
         self.cache.sweep(at: now)
         self.segments.forgetIdle(at: now)
         self.sweep.onTick(at: now)
+        self.window.onTick(at: now)
+        self.slowOwnerWindow.onTick(at: now)
         for number in self.renewing.filter({ $0.value.isRenewalDue(at: now) }).keys.sorted() {
             self.renewing[number]?.renew(at: now)
         }
@@ -292,7 +326,7 @@ package final class Executor {
     }
 
     private func retireHashes(at now: UInt64) {
-        guard now >= self.nextFieldExpiry else { return }
+        guard now >= self.nextFieldExpiry, !self.window.hasWaiters else { return }
         let due = self.fieldExpiries.filter { $0.value <= now }.keys.sorted().prefix(Self.retirementsMax)
         for name in due { self.fieldExpiries[name] = nil }
         self.nextFieldExpiry = self.fieldExpiries.values.min().map { max($0, now + Self.retirementPause) } ?? .max

@@ -7,7 +7,9 @@ extension Executor {
     /// Merges what another region has sent into a collection, under the key's lock
     /// (docs/internals/regions.md#replaying-journals).
     package func replay(_ request: ReplayRequest, then: @escaping (ReplayOutcome) -> Void) {
-        self.run(ReplayWork(request, store: self.store, then: then), on: [request.name], [.exclusive, .alone])
+        self.run(
+            ReplayWork(request, store: self.store, then: then), on: [request.name],
+            [.exclusive, .alone, .skipsAdmission])
     }
 }
 

@@ -98,7 +98,7 @@ extension ObjectName {
 extension Executor {
     /// Changes one key in a transaction; `then` is told whether that has committed.
     func change(_ name: ObjectName, _ body: @escaping (inout KeyState) throws -> Bool, then: @escaping (Bool) -> Void) {
-        self.run(KeyWork(name, body, then), on: [name], [.exclusive, .atomic, .alone])
+        self.run(KeyWork(name, body, then), on: [name], [.exclusive, .atomic, .alone, .skipsAdmission])
     }
 
     private final class KeyWork: Work {

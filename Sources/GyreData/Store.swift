@@ -41,6 +41,8 @@ package protocol Store: AnyObject {
     func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool
     /// Whether a reachable owner of the object is slow or has stopped responding.
     func hasSlowOwner(_ name: ObjectName) -> Bool
+    /// Whether a write to one of these objects has to wait for such an owner.
+    func needsSlowOwner(_ names: [ObjectName]) -> Bool
     /// The W of that key, or a majority if that is more.
     func safeWrites(like name: ObjectName) -> QuorumSize
     /// Hands a request to the node; `then` is called once.

@@ -63,6 +63,20 @@ extension Node {
         }
     }
 
+    /// Whether one of these objects has too few owners for a locked write without those that are slow or silent.
+    package mutating func needsSlowOwner(_ names: [ObjectName]) -> Bool {
+        guard self.avoidsAnyPeer || !self.peers.quiet.isEmpty else { return false }
+        for name in names {
+            let needed = max(self.quorum.majority, self.standardWrites(of: name.bucket).ofRead)
+            let responsive = self.allOwners(of: name.token).count { node in
+                self.isReachable(node) && !self.isAvoided(node)
+                    && self.peers.quiet.silence(of: node, at: self.now.instant) < QuietPeers.patience
+            }
+            if responsive < needed { return true }
+        }
+        return false
+    }
+
     /// A majority at least.
     package mutating func safeWrites(like name: ObjectName) -> QuorumSize {
         let writes = self.standardWrites(of: name.bucket).ofRead

@@ -53,6 +53,7 @@ extension NodeShell: RedisHost {
     var sealingTable: SealingTable? { self.node.sealingTable }
     func safeWrites(like name: ObjectName) -> QuorumSize { self.withNode { $0.safeWrites(like: name) } }
     func hasSlowOwner(_ name: ObjectName) -> Bool { self.withNode { $0.hasSlowOwner(name) } }
+    func needsSlowOwner(_ names: [ObjectName]) -> Bool { self.withNode { $0.needsSlowOwner(names) } }
 
     func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
         self.withNode { $0.hasQuorum(for: name, writes: writes) }

@@ -159,6 +159,7 @@ final class SimRedisHost: RedisHost {
     var sealingTable: SealingTable? { self.machine.life?.node.sealingTable }
     func safeWrites(like name: ObjectName) -> QuorumSize { self.machine.life?.node.safeWrites(like: name) ?? .all }
     func hasSlowOwner(_ name: ObjectName) -> Bool { self.machine.life?.node.hasSlowOwner(name) ?? false }
+    func needsSlowOwner(_ names: [ObjectName]) -> Bool { self.machine.life?.node.needsSlowOwner(names) ?? false }
 
     func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
         self.machine.life?.node.hasQuorum(for: name, writes: writes) ?? false

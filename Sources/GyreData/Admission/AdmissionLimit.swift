@@ -1,0 +1,65 @@
+import GyreBase
+
+/// The size of an `AdmissionWindow`, which follows the latency of the transactions in it.
+///
+/// The size is adjusted in rounds. It shrinks if the mean latency exceeds the baseline by more than `queueingMax`,
+/// and otherwise grows if the window was full. A median would miss the transactions that wait for each other's locks.
+struct AdmissionLimit {
+    /// Sizes are sums of weights. The smallest is 32 transactions of two keys, which still share their syncs.
+    static let sizes = 128...16_384
+    static let initialSize = 256
+    /// A transaction has at least two round trips, so each stays well below the time after which messages are repeated.
+    private static let queueingMax = TimeSpan.milliseconds(150)
+    private static let samplesMin = 16
+
+    private(set) var size = Self.initialSize
+    /// The mean latency of the last round.
+    private(set) var latency = TimeSpan.zero
+    /// The latency at the smallest size, or the lowest since then. Slow disks and links are not a sign of overload.
+    private var baseline = TimeSpan.zero
+    private var round = Round(beganAt: .start)
+
+    private struct Round {
+        let beganAt: Instant
+        var count: Int64 = 0
+        var totalLatency = TimeSpan.zero
+        var finishedWeight = 0
+        var peakWeight = 0
+    }
+
+    /// Records the current weight of the window.
+    mutating func noteUse(weight: Int) { self.round.peakWeight = max(self.round.peakWeight, weight) }
+
+    /// Records the end of a transaction.
+    mutating func noteEnd(weight: Int, latency: TimeSpan, at now: Instant) {
+        self.round.count += 1
+        self.round.totalLatency = self.round.totalLatency + latency
+        self.round.finishedWeight += weight
+        let isOverdue = now.since(self.round.beganAt) >= (self.baseline + Self.queueingMax) * 2
+        guard self.round.count >= Self.samplesMin, isOverdue || self.round.finishedWeight >= self.size
+        else { return }
+        self.adjust()
+        self.round = Round(beganAt: now)
+    }
+
+    /// Returns to the initial size, because the next burst may consist of more expensive transactions.
+    mutating func noteIdle(at now: Instant) {
+        self.size = Self.initialSize
+        self.latency = .zero
+        self.round = Round(beganAt: now)
+    }
+
+    private mutating func adjust() {
+        self.latency = self.round.totalLatency / self.round.count
+        let wasSmallest = min(self.size, self.round.peakWeight) <= Self.sizes.lowerBound
+        self.baseline = wasSmallest ? self.latency : min(self.baseline, self.latency)
+        let target = self.baseline + Self.queueingMax
+        guard self.latency > target || self.round.peakWeight >= self.size else {
+            // Only a size that was used is known to be safe.
+            self.size = max(Self.initialSize, min(self.size, 2 * self.round.peakWeight))
+            return
+        }
+        let factor = self.latency * 2 < target ? 2 : target.seconds / self.latency.seconds
+        self.size = min(max(Int(Double(self.size) * factor), Self.sizes.lowerBound), Self.sizes.upperBound)
+    }
+}

@@ -1,0 +1,128 @@
+package import GyreBase
+import NIOCore
+
+/// Limits how many transactions a node coordinates at once. The others wait in order, before they lock anything.
+///
+/// Without a limit they would wait in the nodes' message queues, where timers take the delay for a failure and
+/// multiply the work.
+package final class AdmissionWindow {
+    /// The place of an admitted transaction.
+    package final class Ticket {
+        fileprivate let weight: Int
+        fileprivate let admittedAt: Instant
+        fileprivate weak var window: AdmissionWindow?
+        fileprivate var isCounted = true
+        /// Whether the transaction has locked and read its keys.
+        package var hasLocks = false
+
+        fileprivate init(weight: Int, admittedAt: Instant, window: AdmissionWindow) {
+            self.weight = weight
+            self.admittedAt = admittedAt
+            self.window = window
+        }
+
+        /// Whether others have had to wait for admission since this transaction began.
+        var sawOverload: Bool { self.window?.lastWait.map { $0 >= self.admittedAt } ?? false }
+
+        /// Ends the transaction, and admits others in its place.
+        package func release(at now: Instant) {
+            self.end(at: now)
+            self.window?.admit(at: now)
+        }
+
+        /// Ends the wait of a transaction for a key. It admits no others, because the transaction is about to run.
+        func end(at now: Instant) { self.window?.end(self, at: now) }
+    }
+
+    private struct Waiter {
+        let since: Instant
+        let then: (Bool) -> Void
+    }
+
+    /// The most transactions that wait for admission.
+    package static let waitingMax = 16_384
+    /// How long a transaction waits for admission.
+    package static let waitMax = TimeSpan.seconds(3)
+    /// A transaction that has run for so long no longer counts. It is probably waiting for a lock, a script process or
+    /// a failed node, and must not hold up other keys.
+    private static let stalledAfter = TimeSpan.milliseconds(500)
+    private static let idleAfter = TimeSpan.seconds(1)
+    /// No single transaction fills the window.
+    private static let weightMax = AdmissionLimit.sizes.lowerBound / 4
+
+    private var limit = AdmissionLimit()
+    private var waiting = CircularBuffer<Waiter>()
+    private var tickets: [Ticket] = []
+    /// The sum of the weights of the tickets that count.
+    private var weight = 0
+    private var lastUse = Instant.start
+    private var lastWait: Instant?
+    private var isAdmitting = false
+
+    /// Creates an empty window.
+    package init() {}
+
+    /// Whether a new transaction would have to wait behind others.
+    package var hasWaiters: Bool { !self.waiting.isEmpty }
+
+    /// Calls `then` once, possibly before returning: with true when there is room, or with false to refuse.
+    package func awaitRoom(at now: Instant, then: @escaping (Bool) -> Void) {
+        guard self.waiting.count < Self.waitingMax else { return then(false) }
+        if !self.hasWaiters, now.since(self.lastUse) >= Self.idleAfter { self.limit.noteIdle(at: now) }
+        self.waiting.append(Waiter(since: now, then: then))
+        self.admit(at: now)
+    }
+
+    /// Counts `jobCount` admitted transactions that run together on `keyCount` keys.
+    package func occupy(keyCount: Int, jobCount: Int = 1, at now: Instant) -> Ticket {
+        let weight = min(2 + keyCount, Self.weightMax * jobCount)
+        let ticket = Ticket(weight: weight, admittedAt: now, window: self)
+        self.tickets.append(ticket)
+        self.weight += ticket.weight
+        self.lastUse = now
+        self.limit.noteUse(weight: self.weight)
+        return ticket
+    }
+
+    /// Stops counting stalled transactions, and refuses those that have waited too long.
+    package func onTick(at now: Instant) {
+        // If most transactions are slow, those without locks are waiting for each other. More would prolong that.
+        let lockPatience = max(Self.stalledAfter, self.limit.latency * 8)
+        for ticket in self.tickets {
+            let patience = ticket.hasLocks ? Self.stalledAfter : lockPatience
+            if now.since(ticket.admittedAt) >= patience { self.stopCounting(ticket) }
+        }
+        self.tickets.removeAll { !$0.isCounted }
+        invariant(!self.tickets.isEmpty || self.weight == 0, "an empty admission window has a weight")
+        self.admit(at: now)
+    }
+
+    private func end(_ ticket: Ticket, at now: Instant) {
+        self.lastUse = now
+        self.limit.noteUse(weight: self.weight)
+        self.stopCounting(ticket)
+        self.limit.noteEnd(weight: ticket.weight, latency: now.since(ticket.admittedAt), at: now)
+    }
+
+    private func stopCounting(_ ticket: Ticket) {
+        guard ticket.isCounted else { return }
+        ticket.isCounted = false
+        self.weight -= ticket.weight
+    }
+
+    private func admit(at now: Instant) {
+        // A transaction can end within its own start. The loop below then continues, so that the stack does not grow.
+        guard !self.isAdmitting else { return }
+        self.isAdmitting = true
+        defer { self.isAdmitting = false }
+        while let next = self.waiting.first {
+            let hasExpired = now.since(next.since) >= Self.waitMax
+            guard hasExpired || self.weight < self.limit.size else {
+                self.lastWait = now
+                return
+            }
+            self.waiting.removeFirst()
+            next.then(!hasExpired)
+        }
+    }
+}
