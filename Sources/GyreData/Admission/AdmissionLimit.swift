@@ -11,10 +11,11 @@ struct AdmissionLimit {
     /// A transaction has at least two round trips, so each stays well below the time after which messages are repeated.
     private static let queueingMax = TimeSpan.milliseconds(150)
     private static let samplesMin = 16
+    private static let quickLatency = TimeSpan.milliseconds(50)
 
     private(set) var size = Self.initialSize
-    /// The mean latency of the last round.
-    private(set) var latency = TimeSpan.zero
+    /// The mean latency of the last round. It is zero if most transactions were quick, and only some keys were blocked.
+    private(set) var commonLatency = TimeSpan.zero
     /// The latency at the smallest size, or the lowest since then. Slow disks and links are not a sign of overload.
     private var baseline = TimeSpan.zero
     private var round = Round(beganAt: .start)
@@ -22,6 +23,7 @@ struct AdmissionLimit {
     private struct Round {
         let beganAt: Instant
         var count: Int64 = 0
+        var quickCount: Int64 = 0
         var totalLatency = TimeSpan.zero
         var finishedWeight = 0
         var peakWeight = 0
@@ -33,6 +35,7 @@ struct AdmissionLimit {
     /// Records the end of a transaction.
     mutating func noteEnd(weight: Int, latency: TimeSpan, at now: Instant) {
         self.round.count += 1
+        if latency < Self.quickLatency { self.round.quickCount += 1 }
         self.round.totalLatency = self.round.totalLatency + latency
         self.round.finishedWeight += weight
         let isOverdue = now.since(self.round.beganAt) >= (self.baseline + Self.queueingMax) * 2
@@ -45,21 +48,22 @@ struct AdmissionLimit {
     /// Returns to the initial size, because the next burst may consist of more expensive transactions.
     mutating func noteIdle(at now: Instant) {
         self.size = Self.initialSize
-        self.latency = .zero
+        self.commonLatency = .zero
         self.round = Round(beganAt: now)
     }
 
     private mutating func adjust() {
-        self.latency = self.round.totalLatency / self.round.count
+        let latency = self.round.totalLatency / self.round.count
+        self.commonLatency = self.round.quickCount * 2 > self.round.count ? .zero : latency
         let wasSmallest = min(self.size, self.round.peakWeight) <= Self.sizes.lowerBound
-        self.baseline = wasSmallest ? self.latency : min(self.baseline, self.latency)
+        self.baseline = wasSmallest ? latency : min(self.baseline, latency)
         let target = self.baseline + Self.queueingMax
-        guard self.latency > target || self.round.peakWeight >= self.size else {
+        guard latency > target || self.round.peakWeight >= self.size else {
             // Only a size that was used is known to be safe.
             self.size = max(Self.initialSize, min(self.size, 2 * self.round.peakWeight))
             return
         }
-        let factor = self.latency * 2 < target ? 2 : target.seconds / self.latency.seconds
+        let factor = latency * 2 < target ? 2 : target.seconds / latency.seconds
         self.size = min(max(Int(Double(self.size) * factor), Self.sizes.lowerBound), Self.sizes.upperBound)
     }
 }

@@ -87,7 +87,7 @@ package final class AdmissionWindow {
     /// Stops counting stalled transactions, and refuses those that have waited too long.
     package func onTick(at now: Instant) {
         // If most transactions are slow, those without locks are waiting for each other. More would prolong that.
-        let lockPatience = max(Self.stalledAfter, self.limit.latency * 8)
+        let lockPatience = max(Self.stalledAfter, self.limit.commonLatency * 8)
         for ticket in self.tickets {
             let patience = ticket.hasLocks ? Self.stalledAfter : lockPatience
             if now.since(ticket.admittedAt) >= patience { self.stopCounting(ticket) }

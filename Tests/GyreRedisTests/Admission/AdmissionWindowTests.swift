@@ -93,6 +93,20 @@ struct AdmissionWindowTests {
         #expect(admitted == 100)
     }
 
+    @Test func aFewLongWaitsDoNotLetBlockedKeysCountForLonger() {
+        let window = AdmissionWindow()
+        let later = Instant.start.advanced(by: .seconds(3))
+        let blocked = (0..<4).map { _ in window.occupy(keyCount: 2, at: .start) }
+        for ticket in blocked { ticket.release(at: later) }
+        for _ in 0..<20 { window.occupy(keyCount: 2, at: later).release(at: later) }
+        for _ in 0..<100 { _ = window.occupy(keyCount: 2, at: later) }
+        var isAdmitted = false
+        window.awaitRoom(at: later) { isAdmitted = $0 }
+        #expect(!isAdmitted)
+        window.onTick(at: later.advanced(by: .milliseconds(500)))
+        #expect(isAdmitted)
+    }
+
     @Test func refusesAtOnceIfItsQueueIsFull() {
         let window = AdmissionWindow()
         let blocker = window.occupy(keyCount: 1_000, jobCount: 500, at: .start)
