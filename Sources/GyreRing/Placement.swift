@@ -7,6 +7,7 @@
 /// walk and turns the others away. The result does not depend on the order of asking, and a node that joins or leaves
 /// disturbs only the partitions that it gains or loses and the few that these displace. Deciding in order of
 /// partitions instead moved up to a tenth more in the same measurements.
+/// Ranking the nodes by a hash of the partition and the node also moves more data than the walk around a ring.
 struct Placement {
     /// Owners as indexes of members, `ownersPerPartition` for each partition, in order of preference.
     private(set) var owners: [Int] = []

@@ -51,7 +51,8 @@ package struct StringJournal: Sendable {
     /// `ranges`. Returns nil if the string has to be written whole instead.
     ///
     /// A journal may exceed its string by an eighth, which bounds the work of a reader that replays it. The rewrite
-    /// then costs each write a constant multiple of its own size.
+    /// then costs each write a constant multiple of its own size. The term with `firstBytes` covers a string that one
+    /// write has extended with megabytes of zeros, which the journal does not store.
     package func entry(for changed: PagedString, ranges: [Range<Int>]) -> ByteBuffer? {
         let merged = Self.merged(ranges)
         let journalBytesMax = min(changed.count, 2 * self.firstBytes) + changed.count / 8 + Self.slackBytes

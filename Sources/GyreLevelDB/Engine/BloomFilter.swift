@@ -6,6 +6,8 @@ import GyreBase
 /// Shape: bit array, then one byte with the number of probes. One 64-bit hash a key; each probe multiplies it by an odd
 /// constant and takes the upper half, so that probes behave as if independent even in filters of a few hundred bits,
 /// where double hashing (Kirsch and Mitzenmacher 2006) does not. Pure functions; safe from any thread.
+///
+/// A layout that is blocked by cache line would gain nothing, because a whole filter is smaller than a cache line.
 package enum BloomFilter {
     /// On disk, beside every filter; a change of the format needs another name.
     package static let name: StaticString = "gyre.bloom.xxh3.v1"

@@ -6,6 +6,7 @@ import GyreStorage
 ///
 /// Every question about all operations is an exhaustive `switch` in this file, so a new kind does not compile until each
 /// question is answered for it. Do not add a `default`: a missing kind can bring deleted data back.
+/// Four bits allow 15 kinds. Further operations must share a kind, as those of regions do, or widen the field.
 enum OperationKind: UInt64, CaseIterable {
     /// A write that this node coordinates.
     case put = 1

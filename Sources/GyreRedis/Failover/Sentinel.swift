@@ -165,6 +165,7 @@ final class Sentinel {
         let host = self.service.host
         guard serves, host.isNormalMember else { return .withoutSlots }
         let held = self.own?.clusterRole ?? .withoutSlots
+        // After a pause, clients may have loaded a map without this node, so it must not remain the listing node.
         if held.since != 0, !self.hasMissedBeats { return held }
         let offers = self.peers.values.map(\.offer)
         // When the whole cluster starts, clients need not wait until the first node is open.
