@@ -1,6 +1,6 @@
 """One sick node of five causes no errors at the other nodes, and is reported. A cluster that is uniformly slow sheds no clients.
 
-Benchmarks/sick.py measures the latencies under the same faults.
+`Benchmarks/run tail-latency` measures the latencies under the same faults.
 """
 
 import contextlib

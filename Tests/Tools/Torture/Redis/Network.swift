@@ -2,7 +2,7 @@ import Foundation
 import Glibc
 import TestProcess
 
-/// Cuts between nodes that leave connections open, as in Benchmarks/cut.py. Needs root, and a network of this program's own.
+/// Cuts between nodes that leave connections open. Needs root, and a network of this program's own.
 ///
 /// Each node runs as a user of its own, so that its packets have an address of their own. Clients come from 127.0.0.1 and reach all.
 struct Network {

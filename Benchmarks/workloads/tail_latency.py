@@ -11,14 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-from paired import System, fill
-from rig import Cluster, Command, Faults, OpenLoop, Request, Rig, Table, is_error, markdown
+from support.paired import System, fill
+from support.rig import Cluster, Command, Faults, OpenLoop, Request, Rig, is_error
+from support.workload import Report, Setup
 
 NODE_COUNT = 6
-KEY_COUNT = 20_000
 COMMANDS_PER_SECOND = 500
-MEASURED_SECONDS = 15
-ROUND_COUNT = 3
 WARM_UP_SECONDS = 2
 # The commands of the first second after a fault are reported separately, because the other nodes need time to notice it.
 DETECTION_SECONDS = 1
@@ -69,9 +67,9 @@ FAULTS: dict[str, Callable[[Faults, Cluster], contextlib.AbstractContextManager[
 CONDITIONS = [*FAULTS, "join"]
 
 
-def next_command() -> Command:
-    # load.c, which creates the strings, pads its numbers to 12 digits.
-    number = f"{random.randrange(KEY_COUNT):012}"
+def next_command(key_count: int) -> Command:
+    # The load generator, which creates the strings, pads its numbers to 12 digits.
+    number = f"{random.randrange(key_count):012}"
     (name,) = random.choices(list(MIX), list(MIX.values()))
     match name:
         case "GET":
@@ -91,16 +89,16 @@ def accounted_seconds(nodes: Cluster) -> float:
     return System.of(nodes).cpu_seconds() + time.process_time() + idle_ticks / os.sysconf("SC_CLK_TCK")
 
 
-def run(gyre: str, condition: str, per_second: float, seconds: float) -> Round:
+def run(setup: Setup, condition: str) -> Round:
     """Measures one condition on a new cluster."""
     with Rig() as rig:
         faults = Faults(rig)
-        nodes = rig.cluster(gyre, NODE_COUNT, env=faults.env)
-        fill(rig, System.of(nodes), f"SET s:KEY VALUE{len(VALUE)}", KEY_COUNT)
+        nodes = rig.cluster(setup.gyre, NODE_COUNT, env=faults.env)
+        fill(rig, System.of(nodes), f"SET s:KEY VALUE{len(VALUE)}", setup.keys)
         healthy = nodes[:-1]
         if condition == "join":
             nodes.add(hold=True, wait=False)
-        with contextlib.ExitStack() as fault, OpenLoop(healthy, per_second, next_command) as load:
+        with contextlib.ExitStack() as fault, OpenLoop(healthy, setup.options.rate, lambda: next_command(setup.keys)) as load:
             time.sleep(WARM_UP_SECONDS)
             began = time.monotonic()
             # A join needs no detection, so all of it is measured.
@@ -112,7 +110,7 @@ def run(gyre: str, condition: str, per_second: float, seconds: float) -> Round:
             if condition == "join":
                 nodes[0].gyre("join", nodes[-1].name, "--wait")
             else:
-                time.sleep(seconds)
+                time.sleep(setup.seconds)
             ended = time.monotonic()
             accounted = accounted_seconds(nodes) - accounted_before
         capacity = (ended - measured_from) * os.sysconf("SC_NPROCESSORS_ONLN")
@@ -123,12 +121,12 @@ def run(gyre: str, condition: str, per_second: float, seconds: float) -> Round:
         )
 
 
-def run_rounds(gyre: str, conditions: list[str], round_count: int, per_second: float, seconds: float) -> dict[str, list[Round]]:
+def run_rounds(setup: Setup) -> dict[str, list[Round]]:
     """A machine's speed drifts, so every round measures all conditions."""
-    results: dict[str, list[Round]] = {condition: [] for condition in conditions}
-    for _ in range(round_count):
+    results: dict[str, list[Round]] = {condition: [] for condition in setup.options.conditions}
+    for _ in range(setup.rounds):
         for condition, rounds in results.items():
-            rounds.append(run(gyre, condition, per_second, seconds))
+            rounds.append(run(setup, condition))
     return results
 
 
@@ -165,14 +163,6 @@ def row(condition: str, rounds: list[Round]) -> list[str]:
     ]
 
 
-def table(results: dict[str, list[Round]]) -> Table:
-    return [HEADER, *(row(condition, rounds) for condition, rounds in results.items())]
-
-
-def latency_table(gyre: str) -> Table:
-    return table(run_rounds(gyre, CONDITIONS, ROUND_COUNT, COMMANDS_PER_SECOND, MEASURED_SECONDS))
-
-
 def print_slowest(requests: list[Request], count: int) -> None:
     began = min(request.scheduled_at for request in requests)
     slowest = sorted(requests, key=lambda request: (is_error(request.reply), request.latency_seconds), reverse=True)[:count]
@@ -184,23 +174,18 @@ def print_slowest(requests: list[Request], count: int) -> None:
         )
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("gyre", help="path of a release build of gyre")
-    parser.add_argument("--only", choices=CONDITIONS, nargs="+", default=CONDITIONS, help="the conditions to measure")
-    parser.add_argument("--rate", type=float, default=COMMANDS_PER_SECOND, help="commands per second (default: %(default)s)")
-    parser.add_argument("--seconds", type=float, default=MEASURED_SECONDS, help="duration of a measurement (default: %(default)s)")
-    parser.add_argument("--rounds", type=int, default=ROUND_COUNT, help="measurements of each condition (default: %(default)s)")
-    parser.add_argument("--slowest", type=int, default=0, metavar="N", help="list N failed or slowest commands of each round")
-    options = parser.parse_args()
-    results = run_rounds(options.gyre, options.only, options.rounds, options.rate, options.seconds)
-    if options.slowest:
+def add_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("options of tail-latency")
+    group.add_argument("--conditions", choices=CONDITIONS, nargs="+", default=CONDITIONS, metavar="NAME", help="any of %(choices)s")
+    group.add_argument("--rate", type=float, default=COMMANDS_PER_SECOND, help="commands per second (default: %(default)s)")
+    group.add_argument("--slowest", type=int, default=0, metavar="N", help="list N failed or slowest commands of each round")
+
+
+def measure(setup: Setup) -> Report:
+    results = run_rounds(setup)
+    if setup.options.slowest:
         for condition, rounds in results.items():
             for number, one in enumerate(rounds, start=1):
                 print(f"{condition}, round {number}")
-                print_slowest(one.measured, options.slowest)
-    print(markdown(table(results)))
-
-
-if __name__ == "__main__":
-    main()
+                print_slowest(one.measured, setup.options.slowest)
+    return Report([HEADER, *(row(condition, rounds) for condition, rounds in results.items())])

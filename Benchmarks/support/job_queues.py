@@ -16,8 +16,9 @@ import bullmq
 import redis
 import redis.asyncio
 import rq
-from connection_pools import async_pool, pool
-from paired import Cost, System
+
+from .connection_pools import async_pool, pool
+from .paired import Cost, System
 
 BULK_JOBS = 100
 PAYLOAD = "x" * 100

@@ -9,8 +9,9 @@ from typing import Any
 
 import redis
 import redis.asyncio
-from paired import System
-from rig import Client
+
+from .paired import System
+from .rig import Client
 
 WAIT = ("WAIT", 1, 0)
 # Scripts are not in the ACL category of writes, but those of the measured libraries do write.

@@ -1,26 +1,19 @@
-"""The throughput of backups, their pause, and their effect on 64 clients that write.
-
-usage: backups.py GYRE [GIGABYTES] [EARLIER_GYRE]
-
-With EARLIER_GYRE, that program backs up and restores the same cluster in turn with GYRE.
-"""
+"""The throughput of backups, their pause, and their effect on 64 clients that write."""
 
 import shutil
 import statistics
-import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, NamedTuple
 
-from rig import Cluster, Result, Rig, Table, markdown, resp_ports
+from support.rig import Cluster, Result, Rig, resp_ports
+from support.workload import Report, Setup, Table
 
 VALUE_BYTES = 4_000
 WRITES = "SET hot:KEY VALUE100"
 HOT_KEYS = 10_000
-WINDOW_SECONDS = 2
-INCREMENTAL_BACKUPS = 5
 TIMEOUT = 3_600
 
 
@@ -32,7 +25,7 @@ class Run(NamedTuple):
     windows: list[Result]
 
 
-def measure(task: Callable[[], dict[str, Any]], load: Callable[[], Result] | None) -> Run:
+def run_task(task: Callable[[], dict[str, Any]], load: Callable[[], Result] | None) -> Run:
     def timed() -> Run:
         began = time.monotonic()
         receipt = task()
@@ -64,34 +57,26 @@ def row(title: str, runs: list[Run], data_bytes: float = 0) -> list[str]:
     return cells
 
 
-def backup_rows(rig: Rig, nodes: Cluster, program: str, data_bytes: float) -> Table:
+def backup_rows(rig: Rig, nodes: Cluster, setup: Setup) -> Table:
+    data_bytes = setup.keys * VALUE_BYTES
     store = rig.directory / "backups"
-    load = partial(rig.load, resp_ports(nodes), WRITES, WINDOW_SECONDS, HOT_KEYS)
-    back_up = partial(nodes[0].json, "backup", store, binary=program, timeout=TIMEOUT)
-    table = [row("Full backup, no clients", [measure(back_up, None)], data_bytes)]
+    load = partial(rig.load, resp_ports(nodes), WRITES, setup.seconds, HOT_KEYS)
+    back_up = partial(nodes[0].json, "backup", store, timeout=TIMEOUT)
+    table = [row("Full backup, no clients", [run_task(back_up, None)], data_bytes)]
     shutil.rmtree(store)
-    table.append(row("64 writers, no backup", [Run(0, {}, [load()]) for _ in range(5)]))
-    table.append(row("Full backup, 64 writers", [measure(back_up, load)], data_bytes))
-    table.append(row("Incremental backup, 64 writers", [measure(back_up, load) for _ in range(INCREMENTAL_BACKUPS)]))
-    (target,) = rig.cluster(nodes[0].binary, 1)
-    restore = partial(target.json, "restore", store, binary=program, timeout=TIMEOUT)
-    table.append(row("Restore into one node", [measure(restore, None)], data_bytes))
-    target.kill()
-    shutil.rmtree(target.data)
-    shutil.rmtree(store)
+    table.append(row("64 writers, no backup", [Run(0, {}, [load()]) for _ in range(setup.rounds)]))
+    table.append(row("Full backup, 64 writers", [run_task(back_up, load)], data_bytes))
+    table.append(row("Incremental backup, 64 writers", [run_task(back_up, load) for _ in range(setup.rounds)]))
+    (target,) = rig.cluster(setup.gyre, 1)
+    restore = partial(target.json, "restore", store, timeout=TIMEOUT)
+    table.append(row("Restore into one node", [run_task(restore, None)], data_bytes))
     return table
 
 
-def main(program: str, gigabytes: str = "2", earlier: str | None = None) -> None:
+def measure(setup: Setup) -> Report:
     header = ["Task", "Time (s)", "MB/s", "Longest pause (ms)", "Writes per second", "p99 (ms)", "Longest write (ms)"]
-    keys = int(float(gigabytes) * 1e9) // VALUE_BYTES
     with Rig() as rig:
-        nodes = rig.cluster(program)
-        rig.load(resp_ports(nodes), f"SET key:NEXT VALUE{VALUE_BYTES}", TIMEOUT, keys)
+        nodes = rig.cluster(setup.gyre)
+        rig.load(resp_ports(nodes), f"SET key:NEXT VALUE{VALUE_BYTES}", TIMEOUT, setup.keys)
         nodes.wait_until_healthy(TIMEOUT)
-        for client in filter(None, (program, earlier)):
-            print(f"{client}\n\n{markdown([header, *backup_rows(rig, nodes, client, keys * VALUE_BYTES)])}\n", flush=True)
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+        return Report([header, *backup_rows(rig, nodes, setup)])

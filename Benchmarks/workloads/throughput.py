@@ -1,0 +1,135 @@
+"""The throughput of commands, by system, cluster size, protocol and collection size."""
+
+from statistics import median
+
+from support.paired import GET, SET, Load, System, alternate, fill, print_against_baseline
+from support.peers import VALKEY_SYNC, start_valkey
+from support.rig import Rig
+from support.workload import Report, Setup, Table, rounded
+
+INCR_AND_EXPIRE = "local~n=redis.call('INCR',KEYS[1])~redis.call('EXPIRE',KEYS[1],3600)~return~n"
+
+INCR = Load("`INCR`", "INCR n:KEY")
+HSET = Load("`HSET`", "HSET h:KEY field VALUE100")
+EXEC = Load("`MULTI`/`EXEC` with two `INCR`s", "MULTI|INCR n:KEY|INCR n:KEY|EXEC")
+SCRIPT = Load("Script with `INCR` and `EXPIRE`", f"EVAL {INCR_AND_EXPIRE} 1 n:KEY")
+PIPELINED_SET = Load("`SET`, pipelines of 16", SET.commands, pipeline=16)
+PIPELINED_HSET = Load("`HSET`, pipelines of 16", HSET.commands, pipeline=16)
+PIPELINED_GET = Load("`GET`, pipelines of 16", GET.commands, pipeline=16)
+SINGLE_SET = Load("`SET`, one client", SET.commands, clients=1)
+SINGLE_GET = Load("`GET`, one client", GET.commands, clients=1)
+# Valkey's AOF rewrite continues after its own round, and would occupy the disk for most of a short round of the next system.
+LARGE_SET = Load("`SET` of 100 kB, 1,000 keys", "SET large:KEY VALUE100000", keys=1000, duration_factor=10)
+
+
+README_COLUMNS = {
+    "`INCR`": INCR,
+    "Lua script": SCRIPT,
+    "Two-key transaction": EXEC,
+    "Pipelined `GET`": PIPELINED_GET,
+    "Pipelined `HSET`": PIPELINED_HSET,
+}
+
+
+def compare(rig: Rig, systems: dict[str, System], loads: list[Load], setup: Setup) -> Table:
+    """Compares the second system with the first. A third system is a baseline for the second."""
+    for system in systems.values():
+        for load in (SET, INCR, HSET):
+            if load in loads:
+                fill(rig, system, load.commands, setup.keys)
+    first, second, *_ = systems
+    table = [["Workload", f"{first} (ops/s)", f"{second} (ops/s)", "Rate ratio", f"{first} p99 (ms)", f"{second} p99 (ms)", "CPU ratio"]]
+    for load in loads:
+        base, other, *baselines = alternate(rig, [(system, load) for system in systems.values()], setup)
+        for baseline in baselines:
+            print_against_baseline(load.title, other, baseline)
+        table.append(
+            [
+                load.title,
+                rounded(base.per_second),
+                rounded(other.per_second),
+                f"{other.per_second / base.per_second:.2f}",
+                f"{base.p99_ms:.1f}",
+                f"{other.p99_ms:.1f}",
+                f"{other.cpu_microseconds / base.cpu_microseconds:.1f}",
+            ]
+        )
+    return table
+
+
+def start_three_node_systems(rig: Rig, setup: Setup) -> dict[str, System]:
+    systems = {"Valkey": start_valkey(rig, setup.peers["Valkey"])}
+    systems["Gyre"] = System.of(rig.cluster(setup.gyre))
+    if setup.baseline:
+        systems["Baseline"] = System.of(rig.cluster(setup.baseline))
+    return systems
+
+
+def three_nodes(setup: Setup) -> Report:
+    loads = [SET, GET, INCR, HSET, SCRIPT, EXEC, PIPELINED_SET, PIPELINED_HSET, PIPELINED_GET, SINGLE_SET, SINGLE_GET, LARGE_SET]
+    with Rig() as rig:
+        table = compare(rig, start_three_node_systems(rig, setup), loads, setup)
+    ratios = {row[0]: row[table[0].index("Rate ratio")] for row in table}
+    summary = [["", *README_COLUMNS], ["Gyre ÷ Valkey", *(ratios[load.title] for load in README_COLUMNS.values())]]
+    return Report(table, summary=summary)
+
+
+def one_node(setup: Setup) -> Report:
+    with Rig() as rig:
+        server = rig.redis(*VALKEY_SYNC, binary=setup.peers["Valkey"])
+        systems = {"Valkey": System([server.port], [server]), "Gyre": System.of(rig.cluster(setup.gyre, 1))}
+        return Report(compare(rig, systems, [SET, GET, INCR, PIPELINED_SET, PIPELINED_GET], setup))
+
+
+def six_nodes(setup: Setup) -> Report:
+    with Rig() as rig:
+        systems = {f"{count} nodes": System.of(rig.cluster(setup.gyre, count)) for count in (3, 6)}
+        return Report(compare(rig, systems, [SET, GET, INCR, EXEC], setup))
+
+
+def cluster_size(setup: Setup) -> Report:
+    sizes = (3, 6, 12)
+    table = [["Command", *(f"{size} nodes (µs)" for size in sizes), f"Ratio of {sizes[-1]} to {sizes[-2]} nodes"]]
+    with Rig() as rig:
+        systems = [System.of(rig.cluster(setup.gyre, size)) for size in sizes]
+        for system in systems:
+            fill(rig, system, SET.commands, setup.keys)
+        for load in (GET, SET, INCR, EXEC):
+            results = alternate(rig, [(system, load) for system in systems], setup)
+            times = [result.cpu_microseconds for result in results]
+            table.append([load.title, *map(rounded, times), f"{times[-1] / times[-2]:.2f}"])
+    return Report(table)
+
+
+def native_protocol(setup: Setup) -> Report:
+    with Rig() as rig:
+        nodes = rig.cluster(setup.gyre)
+        nodes[0].gyre("bench", "--workload=get", f"--keys={setup.keys}", "--ops=1", "--load", timeout=600)
+        table = [["Workload", "Rate (ops/s)", "Median latency (ms)", "p99 (ms)", "p99.9 (ms)"]]
+        for workload in ("put", "get"):
+            flags = [f"--workload={workload}", f"--duration={setup.seconds * 1000:.0f}ms", f"--keys={setup.keys}", "--no-load"]
+            results = [nodes[0].json("bench", *flags)["operations"][workload] for _ in range(setup.rounds)]
+            assert not any(any(result["errors"].values()) or result["not_found"] for result in results), results
+            rate = median(result["per_second"] for result in results)
+            latencies = [median(result[name] for result in results) / 1000 for name in ("p50_us", "p99_us", "p999_us")]
+            table.append([f"`{workload}`", rounded(rate), *(f"{latency:.1f}" for latency in latencies)])
+        return Report(table)
+
+
+def collections(setup: Setup) -> Report:
+    # Each command changes an existing member, so that the sizes stay as they are.
+    commands = {"HSET": "HSET {key} field:KEY VALUE20", "ZADD": "ZINCRBY {key} 1 member:KEY"}
+    table = [["Command", "16 members (ops/s)", f"{setup.keys:,} members (ops/s)", "Rate ratio"]]
+    with Rig() as rig:
+        gyre = System.of(rig.cluster(setup.gyre))
+        for name, command in commands.items():
+            loads = []
+            for size in 16, setup.keys:
+                load = Load(name, command.format(key=f"{name}-{size}"), keys=size)
+                rig.load(gyre.ports[:1], "|".join([load.commands.replace("KEY", "NEXT")] * 16), 600, keys=size, clients=1)
+                loads.append(load)
+            one_node = System(gyre.ports[:1], gyre.processes)
+            small, large = alternate(rig, [(one_node, load) for load in loads], setup)
+            ratio = large.per_second / small.per_second
+            table.append([f"`{command.split()[0]}`", rounded(small.per_second), rounded(large.per_second), f"{ratio:.2f}"])
+    return Report(table)
