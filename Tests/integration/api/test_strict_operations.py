@@ -171,3 +171,32 @@ def test_a_restore_does_not_replace_an_outdated_key_that_a_client_has_just_chang
     seen, _ = together(partial(writer, "EVAL", script, 1, "busy"), partial(target.gyre, "restore", store, code=None))
     assert set(writer("SMEMBERS", "busy")) == set(seen)
     assert set(writer("SMEMBERS", "idle")) == {"first", "second"}
+
+
+def test_a_delete_of_a_missing_key_drops_a_failed_write(cluster):
+    nodes = cluster(3, partitions=8)
+    first, *others = nodes
+    until(lambda: all(node.json("bucket", "show", "redis")["strict"] == "in_force" for node in nodes), "database 0 is strict")
+    for node in nodes:
+        assert not is_error(served(partial(node.client(), "INCR", "started")))
+    keys = ["control", "redis", "transaction", "http", "cli"]
+    client = first.client()
+    for node in others:
+        node.pause()
+    replies = client.pipeline([("SET", key, "failed") for key in keys])
+    assert all(is_error(reply, "UNKNOWN") for reply in replies), replies
+    # After a restart, every key counts as having an open promise until the first node is back.
+    nodes.kill()
+    for node in others:
+        node.start()
+
+    client = others[0].client()
+    assert served(partial(client, "DEL", "redis")) == 0
+    assert client("DEL", "transaction", "other") == 0
+    assert others[0].http("DELETE", "/buckets/redis/keys/http").status == 404
+    others[0].gyre("delete", "cli", *BUCKET, *TIMEOUT)
+
+    first.start()
+    nodes.wait_until_healthy()
+    statuses = [first.http("GET", f"/buckets/redis/keys/{key}?r=all").status for key in keys]
+    assert statuses == [200, 404, 404, 404, 404]
