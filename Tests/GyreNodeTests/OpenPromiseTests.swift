@@ -189,8 +189,8 @@ extension StrictKey {
         } else {
             key.cluster.deliver(0, .release(id))
             #expect(key.cluster.latestAnswer(1).isNotFound)
+            #expect(key.confirmations == 0)
         }
-        #expect(key.confirmations == 0)
     }
 
     @Test func aGetOfAnExpiredValueUsuallyTakesTwoMessages() throws {

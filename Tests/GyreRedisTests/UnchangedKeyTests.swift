@@ -108,6 +108,8 @@ struct UnchangedKeyTests {
         #expect(cluster.records(of: key).count(where: \.isTombstone) == 2)
         try cluster.start(0)
         try cluster.wait(.seconds(30)) { cluster.records(of: key).allSatisfy(\.isEmpty) }
+        // The floor closes meanwhile, so the second delete stores no marker.
+        try cluster.wait(.seconds(3))
         try converse("MULTI | DEL k | EXEC -> +OK +QUEUED *1 :0", in: cluster, on: watcher)
         #expect(cluster.records(of: key).count(where: \.isEmpty) == 3)
     }
@@ -117,8 +119,8 @@ struct UnchangedKeyTests {
         let cluster = try RedisCluster.strict(nodes: nodes)
         try converse("SADD s a\nMSET a 1 b 2\nSET e v PX 200\nHSET h g 1", in: cluster)
         for field in 0..<20 { try converse("HSET h \(field) 1\nHPEXPIRE h 100 FIELDS 1 \(field)", in: cluster) }
-        try cluster.wait(.milliseconds(20))
         let names = try ["s", "a", "b", "e", "h", "x", "y"].map(name)
+        try cluster.wait(.seconds(1)) { names.allSatisfy { Set(cluster.records(of: $0)).count == 1 } }
         let before = names.map(cluster.records)
         let clients = (0..<3).map { cluster.connect($0 % nodes) }
         let lines = [
