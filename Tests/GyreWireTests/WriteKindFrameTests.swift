@@ -28,11 +28,14 @@ struct WriteKindFrameTests {
         #expect(try decoder.next() == .peer(self.forward(request)))
     }
 
-    @Test func aConditionalPutHasNoOlderForm() throws {
+    @Test func anOlderNodeReceivesAPutWithoutItsCondition() throws {
         var put = self.put
         put.ifUnchanged = true
         try self.check(.put(put), is: "26 \(Self.idAndName) 03 00 00 00 0000 0172")
-        #expect(ClientRequest.put(put).formatNeeded?.format == .openPromises)
+        let request = ClientRequest.put(put)
+        #expect(request.formatNeeded == nil && request.dependsOnFormat)
+        #expect(request.downgraded(to: .openPromises) == request)
+        #expect(request.downgraded(to: .tracking) == .put(self.put))
     }
 
     @Test func anOlderOwnerReceivesAnOrdinaryWrite() throws {

@@ -5,14 +5,18 @@ extension ClientRequest {
     /// Whether `downgraded(to:)` changes this request for some format. A sender must know the node's format before it encodes one.
     package var dependsOnFormat: Bool {
         guard case .write(.put(let put)) = self else { return false }
-        return put.diskNeed != .addition || put.skipsClientLimits
+        return put.diskNeed != .addition || put.skipsClientLimits || put.ifUnchanged
     }
 
     /// The request to send to a node that reads `format`.
     ///
     /// Before `FormatVersion.safeguards`, every put counts as an addition to the disk and is subject to the limits for clients.
+    /// Before `FormatVersion.openPromises`, a restored value merges with a concurrent write. A refusal would prevent
+    /// restores after a rollback.
     package func downgraded(to format: FormatVersion) -> ClientRequest {
-        guard format < .safeguards, case .write(.put(var put)) = self else { return self }
+        guard format < .openPromises, case .write(.put(var put)) = self else { return self }
+        put.ifUnchanged = false
+        guard format < .safeguards else { return .put(put) }
         put.diskNeed = .addition
         put.skipsClientLimits = false
         return .put(put)
@@ -21,9 +25,6 @@ extension ClientRequest {
     /// The format that a node must read, and the name of the feature, if this request has no older form. An older node would close
     /// the connection without an explanation.
     package var formatNeeded: (format: FormatVersion, feature: String)? {
-        if case .write(.put(let put)) = self, put.ifUnchanged {
-            return (.openPromises, "replacing an outdated strict key atomically")
-        }
         guard case .admin(let request) = self else { return nil }
         return switch request {
         case .transact: (.transactions, "transactions")
