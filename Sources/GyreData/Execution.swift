@@ -110,6 +110,7 @@ package final class Execution {
         let loader = self.executor.cache.loader
         if !loader.isIdle, loader.awaitLoad(ofAny: self.names, then: self.begin) { return }
         guard self.names.count != 1 || self.mode.contains(.exclusive) else {
+            if self.sender != nil, self.attempts == 0 { self.beganAt = self.executor.store.instant }
             self.earlyCount = self.jobs.isEmpty ? self.queue?.waiting.count ?? .max : .max
             return self.read(0, waits: true) { result in
                 if self.jobs.isEmpty { self.takeQueued() }
