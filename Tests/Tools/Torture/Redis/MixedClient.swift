@@ -115,6 +115,8 @@ final class MixedClient {
         case (.get, 200): return .completed([.string(body)])
         case (.get, 404), (.setIfAbsent, 412): return .completed([.null])
         case (.set(body), 200), (.setIfAbsent, 204): return .completed([.ok])
+        // The write has succeeded, but the node could not read its result.
+        case (.set, 204): return .completed([.ok])
         case (.delete, 204): return .completed([.integer(1)])
         case (.delete, 404): return .completed([.integer(0)])
         case (.increment, 200): return .completed([Int(body.filter(\.isNumber)).map { .integer($0) } ?? .error])
