@@ -87,10 +87,10 @@ package enum MetricCatalogue {
             "Batches of SETs of one strict key that took the lock, because they could not be written directly."),
         counter(
             "strict_locked_reads", "reads",
-            "Reads of strict keys that took the lock, because the owners differed or were changing."),
+            "Reads of strict keys that took the lock, because of differing or changing owners, or an expiry."),
         counter(
             "strict_confirmations", "records",
-            "Records of strict keys that were stored again before they were read, because the owners differed."),
+            "Records of strict keys that were stored again, because the owners differed or a write may have failed."),
         counter(
             "strict_verifications", "records",
             "Hints and repairs of strict keys that were checked with the other owners before they were stored."),
