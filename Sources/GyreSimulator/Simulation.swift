@@ -107,9 +107,12 @@ extension SimWorld {
         try self.awaitHandoff()
         try self.awaitEquality()
         let collected = self.marks[.tombstoneCollected]
+        let hasExpiringValue = self.redisNames.contains { name in
+            self.joined(name).versions.contains { $0.expiry != nil }
+        }
         try self.readEverything()
-        // Owners drop a tombstone one after the other.
-        if self.marks[.tombstoneCollected] != collected { try self.awaitEquality() }
+        // Owners drop a tombstone, or the contents of an expired value, one after the other.
+        if hasExpiringValue || self.marks[.tombstoneCollected] != collected { try self.awaitEquality() }
         if let difference = self.firstDifference() { throw difference }
         if self.backups == nil { try self.checkRedis() }
         for name in self.workload.names {
