@@ -24,11 +24,11 @@ struct AdmissionTests {
 
     @Test func aRefusedTransactionChangesNothing() throws {
         let cluster = try RedisCluster(nodes: 1)
-        let clients = self.send((0..<400).map { "EVAL 'INCR a\($0);SLEEP 3200' 2 a\($0) b\($0)" }, in: cluster)
+        let clients = self.send((0..<500).map { "EVAL 'INCR a\($0);SLEEP 3200' 2 a\($0) b\($0)" }, in: cluster)
         try cluster.pass(.seconds(7))
         let replies = clients.map { $0.take() }
         #expect(replies.allSatisfy { $0 == "*1 :1" || $0.hasPrefix("-OVERLOADED") })
-        #expect(replies[399].hasPrefix("-OVERLOADED"))
+        #expect(replies[499].hasPrefix("-OVERLOADED"))
         #expect(try cluster.ask(cluster.connect(), ["DBSIZE"]) == ":\(replies.count { $0 == "*1 :1" })")
     }
 
