@@ -28,7 +28,8 @@ struct AdmissionTests {
         try cluster.pass(.seconds(7))
         let replies = clients.map { $0.take() }
         #expect(replies.allSatisfy { $0 == "*1 :1" || $0.hasPrefix("-OVERLOADED") })
-        #expect(replies[499].hasPrefix("-OVERLOADED"))
+        // A window of 64 is admitted every 500 ms, for 3 s.
+        #expect(replies.count { $0.hasPrefix("-OVERLOADED") } == 500 - 6 * 64)
         #expect(try cluster.ask(cluster.connect(), ["DBSIZE"]) == ":\(replies.count { $0 == "*1 :1" })")
     }
 
