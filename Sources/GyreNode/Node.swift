@@ -43,6 +43,8 @@ package struct Node: ~Copyable {
     var authors: AuthorState
     var puts: SlotTable<PutOperation>
     var gets: SlotTable<GetOperation>
+    /// The keys of gets that ended before the local disk answered, by tag.
+    var lateReads: [UInt64: ObjectName] = [:]
     var forwards: SlotTable<ForwardOperation>
     var forwarding = ForwardingState()
     var lists: SlotTable<ListOperation>

@@ -378,6 +378,20 @@ import Testing
         #expect(cluster.nodes[0].node.counters.healed == 1)
     }
 
+    @Test func corruptRecordIsHealedAfterOtherReplicasHaveAnsweredTheGet() throws {
+        let cluster = try TestCluster(count: 3)
+        let name = try cluster.name("k")
+        cluster.ask(0, try cluster.put("v", "k", seen: .overwrite))
+        cluster.nodes[0].disk.corrupt(name)
+        cluster.nodes[0].diskStuck = true
+        #expect(cluster.ask(0, .get(GetRequest(name: name))) == nil)
+        cluster.advance(.milliseconds(200))
+        #expect(values(cluster.latestAnswer(0)) == ["v"])
+        cluster.resumeDisks([0])
+        #expect(cluster.nodes[0].node.counters.healed == 1)
+        #expect(cluster.nodes[0].disk.siblings(name) == cluster.nodes[1].disk.siblings(name))
+    }
+
     @Test func healWaitsAsLongAsALargeRecordMayTake() throws {
         let cluster = try TestCluster(count: 3) { $0.exchange.recordsAllowance = .seconds(5) }
         let name = try cluster.name("k")

@@ -31,9 +31,26 @@ extension Node {
         }
     }
 
+    /// Ends a get. If the local disk has not answered yet, the key is remembered, because the answer may reveal damage.
+    private mutating func removeGet(_ index: Int) -> GetOperation {
+        let localIndex = self.gets[index].ownPlace
+        if self.gets[index].machine.waiting.contains(localIndex),
+            self.gets[index].replicas.target(at: localIndex) == nil,
+            self.lateReads.count < self.options.inFlightMax
+        {
+            self.lateReads[self.gets.tag(index)] = self.gets[index].name
+        }
+        return self.gets.remove(index)
+    }
+
     /// The own disk has answered a coordinated read.
     mutating func onOwnRead(_ tag: UInt64, _ outcome: StorageOutcome) {
-        guard let index = self.gets.index(of: tag) else { return }
+        guard let index = self.gets.index(of: tag) else {
+            if let name = self.lateReads.removeValue(forKey: tag), case .refused(.corrupt) = outcome {
+                self.beginHeal(name)
+            }
+            return
+        }
         let slot = self.gets[index].ownPlace
         self.gets[index].ownDisk = self.now.instant.since(self.gets[index].started)
         let step: GetMachine.Step
@@ -88,7 +105,7 @@ extension Node {
     /// Does what the machine says.
     private mutating func follow(_ index: Int, _ step: GetMachine.Step) {
         if step != .wait, self.gets[index].machine.hasDifferences, case .get(let get) = self.gets[index].strictRequest {
-            let operation = self.gets.remove(index)
+            let operation = self.removeGet(index)
             let shown = operation.machine.answered.map {
                 (operation.replicas.node(at: $0), operation.machine.digest(at: $0))
             }
@@ -96,7 +113,7 @@ extension Node {
         }
         if step != .wait, self.gets[index].wish.skipsValues, self.gets[index].machine.hasDifferences {
             // A record without its value must not take part in a merge or a repair.
-            var operation = self.gets.remove(index)
+            var operation = self.removeGet(index)
             operation.wish.skipsValues = false
             return self.restartGet(operation)
         }
@@ -106,7 +123,7 @@ extension Node {
         case .askDigest(let slots): self.ask(index, slots, whole: false)
         case .askRecord(let slots): self.ask(index, slots, whole: true)
         case .agreed(let record):
-            let operation = self.gets.remove(index)
+            let operation = self.removeGet(index)
             guard operation.wish.suffices(record) else { return self.readWhole(operation) }
             if self.mayRevive(record, after: operation), case .get(let get) = operation.strictRequest {
                 // A firm promise would make the next gets take the lock too.
@@ -127,7 +144,7 @@ extension Node {
                 operation.target, self.found(record, operation.name, operation.wish, self.now.wall))
             self.noteSlow(operation, isDone: true)
         case .differ:
-            let operation = self.gets.remove(index)
+            let operation = self.removeGet(index)
             let record = self.merged(operation.machine.records).encoded
             guard operation.wish.suffices(record) else { return self.readWhole(operation) }
             self.counters.readsAnswered += 1
@@ -136,7 +153,7 @@ extension Node {
             self.noteSlow(operation, isDone: true)
             self.repair(operation, record)
         case .short(let got):
-            let operation = self.gets.remove(index)
+            let operation = self.removeGet(index)
             self.counters.unavailable += 1
             let failure = Failure.unavailable(needed: UInt8(operation.machine.needed), got: UInt8(got))
             self.answer(operation.target, .failed(failure))
@@ -259,7 +276,7 @@ extension Node {
         }
         for index in self.found {
             if now.instant >= self.gets[index].deadline {
-                let operation = self.gets.remove(index)
+                let operation = self.removeGet(index)
                 self.counters.timeouts += 1
                 let machine = operation.machine
                 let got = min(machine.answered.count, machine.needed - 1)
