@@ -171,6 +171,28 @@ extension StrictKey {
         #expect(key.valuesAfterHealing() == [])
     }
 
+    @Test func promisesThatWereFoldedIntoTheFloorStayOpen() throws {
+        let key = try StrictKey()
+        let cluster = key.cluster
+        key.strandWrite()
+        cluster.loses = { if case .fetched(tag: 1, _, _) = $0 { true } else { false } }
+        // An owner keeps at most 65,536 promises of ended locks.
+        for number in 0..<66_000 {
+            let request = PromiseRequest(
+                tag: 1, name: try cluster.name("k\(number)"), ballot: key.ballot(1_000),
+                grant: .wanted(milliseconds: 1), depth: .digest, isFirm: true)
+            cluster.deliver(1, .peer(cluster.ids[2], .lock(.promise(request))))
+            cluster.deliver(2, .peer(cluster.ids[1], .lock(.promise(request))))
+            if number % 1_000 == 999 { cluster.advance(.milliseconds(20)) }
+        }
+        #expect(key.changeNothing(at: 1).isNotFound)
+        #expect(key.confirmations == 1)
+        // Only the floor can be open for a key that was never locked.
+        #expect(try StrictKey("other", in: cluster).changeNothing(at: 1).isNotFound)
+        #expect(key.confirmations == 2)
+        #expect(key.valuesAfterHealing() == [])
+    }
+
     // MARK: - Expiry
 
     @Test(arguments: [false, true])

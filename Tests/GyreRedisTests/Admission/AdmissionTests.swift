@@ -33,6 +33,18 @@ struct AdmissionTests {
         #expect(try cluster.ask(cluster.connect(), ["DBSIZE"]) == ":\(replies.count { $0 == "*1 :1" })")
     }
 
+    @Test(arguments: [(others: 0, error: "-UNAVAILABLE"), (others: 100, error: "-OVERLOADED")])
+    func aLockTimeoutIsAnOverloadOnlyWhileOthersWaitForAdmission(others: Int, error: String) throws {
+        let cluster = try RedisCluster.strict(nodes: 3)
+        try cluster.send(cluster.connect(1), "EVAL 'INCR hot;SLEEP 4500' 2 hot other")
+        let client = cluster.connect(0)
+        try cluster.send(client, "MSET hot 7 cold 7")
+        _ = self.send((0..<others).map { "EVAL 'INCR a\($0);SLEEP 300' 2 a\($0) b\($0)" }, in: cluster)
+        try cluster.pass(.seconds(6))
+        #expect(client.take().hasPrefix(error))
+        #expect(try cluster.ask(cluster.connect(2), ["EXISTS cold"]) == ":0")
+    }
+
     @Test func waitersForOneKeyDoNotHoldUpOthers() throws {
         let cluster = try RedisCluster.strict(nodes: 3)
         try cluster.send(cluster.connect(1), "EVAL 'INCR hot;SLEEP 800' 2 hot other")
