@@ -142,6 +142,33 @@ struct FastCommitTests {
         #expect(transaction.reply.isStored)
     }
 
+    @Test func holdersThatAreOnlyBusyCauseNoRecovery() throws {
+        let keys = try self.makeKeys()
+        let cluster = keys[0].cluster
+        let transaction = DeferredTransaction(on: keys, at: 0)
+        for index in [1, 2] { cluster.nodes[index].diskStuck = true }
+        #expect(transaction.commit("new") == nil)
+        for _ in 0..<9 {
+            cluster.advance(.milliseconds(100))
+            // The holders are still answering earlier requests.
+            for holder in cluster.ids[1...] { cluster.deliver(0, .peer(holder, .fetched(tag: 0, .absent))) }
+        }
+        #expect(cluster.countSent { if case .recover = $0 { true } else { false } } == 0)
+        cluster.resumeDisks([1, 2])
+        #expect(transaction.reply.isStored)
+    }
+
+    @Test func aHolderKnowsThatTheAbortOfARecoveryChangedNothing() throws {
+        let keys = try self.makeKeys()
+        let cluster = keys[0].cluster
+        let transaction = DeferredTransaction(on: keys, at: 0)
+        cluster.loses = { if case .transaction(_, .vote) = $0 { true } else { false } }
+        #expect(transaction.commit("lost") == nil)
+        cluster.advance(.milliseconds(2_500))
+        #expect(transaction.reply == .failed(.conflict))
+        for key in keys { #expect(key.storedEverywhere == [["old"], ["old"], ["old"]]) }
+    }
+
     @Test func holdersThatHaveAcceptedDoNotDeclineAfterARestart() throws {
         let keys = try self.makeKeys()
         let cluster = keys[0].cluster

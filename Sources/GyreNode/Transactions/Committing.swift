@@ -144,6 +144,7 @@ extension Node {
     mutating func onDecided(_ own: Coordination, _ outcome: TransactionOutcome) {
         switch (own.phase, outcome) {
         case (.voting, .abort): self.abort(own, .conflict)
+        case (.deciding, .abort) where self.isAbortCertain(of: own): self.end(own, .failed(.conflict))
         case (.deciding, .abort):
             // It may be that of a recovery which came after a commit was forgotten.
             self.end(own, .failed(.unknown(needed: UInt8(self.quorum.majority), got: 0)))
@@ -155,6 +156,12 @@ extension Node {
             self.hintMissing(own)
         default: break
         }
+    }
+
+    /// A commit is forgotten only after every holder has learned of it. If this node is a holder, none was forgotten.
+    private func isAbortCertain(of own: Coordination) -> Bool {
+        // After the deadline, the others may have removed this node, and have finished without it.
+        self.now.instant < own.deadline && own.parties?.holders.contains(self.me) == true
     }
 
     /// Keeps the next piece of the records for owners that have not prepared them, once no vote is waited for.
