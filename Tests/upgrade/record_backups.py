@@ -67,8 +67,16 @@ def backup6(site, home):
     return ["format6"]
 
 
+def backup7(site, home):
+    """0.23.0: a backup of a consistent cut."""
+    wait_for_ballots(site.nodes[0])
+    fill_sample(site)
+    assert site.report("backup", home / "format7")["format"] == 7
+    return ["format7"]
+
+
 def main():
-    recordings = {"backup1": backup1, "backup2": backup2, "backup4": backup4, "backup5": backup5, "backup6": backup6}
+    recordings = {write.__name__: write for write in (backup1, backup2, backup4, backup5, backup6, backup7)}
     if len(sys.argv) != 3 or sys.argv[1] not in recordings:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

@@ -256,6 +256,7 @@ final class IdentityWorld {
     private func carryOut(_ effects: [NodeEffect], of machine: IdentityMachine) throws(Violation) {
         // The machine may crash between two effects.
         for effect in effects where machine.process != nil {
+            self.hash.record(effect)
             switch effect {
             case .send(let node, let message): try self.send(message, from: machine, to: node)
             case .dial(let address): self.dial(address, from: machine)

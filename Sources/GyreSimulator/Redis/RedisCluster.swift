@@ -21,6 +21,9 @@ package final class RedisCluster {
 
     let world: SimWorld
 
+    /// The hash of everything that has happened so far.
+    package var traceHash: TraceHash { self.world.hash }
+
     /// Starts the nodes. With three or more, N is 3, and R and W are 2. With `isUpgraded` off, they are of the version before atomic commits.
     package convenience init(nodes: Int = 1, seed: UInt64 = 1, isUpgraded: Bool = true, collects: Bool = false) throws {
         var plan = Self.plan(nodes: nodes, collects: collects)

@@ -13,7 +13,10 @@ package final class SimConnection {
         func write(_ reply: Reply, _ version: ProtocolVersion) {
             guard let owner = self.owner else { return }
             owner.replies.append(reply)
-            ReplyEncoder.write(reply, version, into: &owner.received)
+            var bytes = ByteBuffer()
+            ReplyEncoder.write(reply, version, into: &bytes)
+            owner.host.world.hash.record(bytes)
+            owner.received.writeBuffer(&bytes)
             self.wake()
         }
 

@@ -15,7 +15,7 @@ final class SimRedisHost: RedisHost {
     static let connection = UInt64.max - 2
     private static let memoryBytes = 256 << 20
 
-    private unowned let world: SimWorld
+    unowned let world: SimWorld
     private unowned let machine: SimNode
     private let life: UInt64
     private var random: SeededRandom

@@ -125,7 +125,6 @@ extension SimWorld {
         if case .access = response { try self.acknowledgeAccess(number, from: index) }
         if case .moment = response { self.oracle.onMomentTold() }
         let shown = self.tampered(response, to: operation)
-        self.hash.record(Self.digest(shown))
         let isLost = self.plan.faults.contains(.network) && self.isServing && self.random.chance(1, in: 64)
         if isLost { return }
         self.queue.schedule(
@@ -264,42 +263,5 @@ extension SimWorld {
             return
         }
         if self.isServing { self.queue.schedule(.clientWakes(client), after: self.workload.drawPause(client)) }
-    }
-
-    /// A hash of what a client is told, the same in every process.
-    private static func digest(_ response: ClientResponse) -> UInt64 {
-        switch response {
-        case .stored(let context, let acks, let needed):
-            var hash = TraceHash()
-            for entry in context.entries {
-                hash.record(entry.node.rawValue)
-                hash.record(entry.counter)
-            }
-            hash.record(UInt64(acks) << 8 | UInt64(needed))
-            return hash.value
-        case .found(let record): return StableHash.xxh3(record)
-        case .notFound(let context): return UInt64(context.entries.count)
-        case .failed(let failure): return StableHash.xxh3("\(failure)")
-        case .buckets(let report):
-            var hash = TraceHash()
-            for record in report.buckets {
-                hash.record(record.version.counter)
-                hash.record(record.version.node.rawValue)
-            }
-            return hash.value
-        case .listed(let page):
-            var hash = TraceHash()
-            for name in page.names { hash.record(StableHash.xxh3(name)) }
-            hash.record(page.next == nil ? 0 : 1)
-            return hash.value
-        case .access(let report):
-            var hash = TraceHash()
-            hash.record(UInt64(report.mode.rawValue))
-            for user in report.users { hash.record(StableHash.xxh3("\(user.name) \(user.isEnabled) \(user.grants)")) }
-            return hash.value
-        case .moment(let moment): return moment.date.rawValue
-        case .cleared(let page): return page.deleted << 1 | (page.next == nil ? 0 : 1)
-        case .status, .location, .explained, .repairing, .ring, .compared, .cut, .inquired, .operated: return 1
-        }
     }
 }

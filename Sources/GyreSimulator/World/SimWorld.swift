@@ -394,6 +394,7 @@ final class SimWorld {
 
     private func carryOut(_ effects: [NodeEffect], of index: Int) throws(Violation) {
         for effect in effects {
+            self.hash.record(effect)
             switch effect {
             case .send(let node, let message): try self.send(message, from: index, to: node)
             case .link(let effect): try self.onLink?(index, effect)
@@ -438,8 +439,7 @@ final class SimWorld {
     private func onEvent(_ event: NodeEvent, of index: Int) throws(Violation) {
         self.told?.onEvent(event, of: index)
         switch event {
-        case .ring(let hash, _):
-            self.hash.record(hash)
+        case .ring:
             self.trace?.onRing(at: index)
             try self.noteReplicas(at: index)
         case .member(_, .dead): self.marks[.declaredDead, default: 0] += 1

@@ -44,3 +44,12 @@ def test_backup_of_0_20_0_is_restored_and_survives_a_new_backup_in_its_directory
     assert target.report("restore", store, "--backup", earlier)["written"] == 25
     check_sample(target)
     assert target.call(("GET", "large")) == [LARGE_STRING]
+
+
+def test_backup_of_0_23_0_is_verified_and_restored(cluster):
+    extract("backup7.tar.xz", cluster.directory)
+    store = cluster.directory / "format7"
+    offline("backup", store, "--verify")
+    target = single(cluster, "target")
+    assert target.report("restore", store)["written"] == 24
+    check_sample(target)
