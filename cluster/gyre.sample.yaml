@@ -30,6 +30,9 @@ listen: 127.0.0.1:7400
 # To start a copy of a linked region, set this to off on all nodes of the copy. The copy can never be linked again.
 # region-links: on
 
+# Set this to on before an upgrade, so that you can roll back until you turn it off.
+# hold-format: off
+
 # Size limit for the change log, which other regions and "gyre watch" read.
 # change-log: 256MiB
 

@@ -6,7 +6,9 @@ import NIOCore
 extension Executor {
     /// Runs a client's commit. The reply is `stored`, `exists` for a conflict, or another failure.
     package func commit(_ commit: ClientCommit, then: @escaping (ClientResponse) -> Void) {
-        if let failure = ClientCommitWork.objection(to: commit, in: self.store.diskFormat) {
+        // A cluster that is being founded has no format yet. The node checks the sizes again when it commits.
+        let format = self.store.diskFormat == .first ? .newest : self.store.diskFormat
+        if let failure = ClientCommitWork.objection(to: commit, in: format) {
             return then(.failed(failure))
         }
         self.run(ClientCommitWork(commit, then: then), on: commit.names, [.exclusive, .atomic, .headOnly])

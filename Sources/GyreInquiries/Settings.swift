@@ -47,6 +47,7 @@ package struct SettingsChange: Question {
     /// The settings that can be changed.
     package enum Name: String, Codable, CaseIterable, Sendable {
         case antiEntropy = "anti-entropy"
+        case holdFormat = "hold-format"
         case logLevel = "log-level"
         case pace
         case scrub
@@ -57,6 +58,7 @@ package struct SettingsChange: Question {
     package enum Value: Codable, Hashable, Sendable, CustomStringConvertible {
         /// What the node was started with.
         case atStart
+        case on
         case off
         case level(String)
         case percent(Int)
@@ -66,6 +68,7 @@ package struct SettingsChange: Question {
         package var description: String {
             switch self {
             case .atStart: return "startup value"
+            case .on: return "on"
             case .off: return "off"
             case .level(let word): return word
             case .percent(let percent): return "\(percent)%"

@@ -4,12 +4,23 @@ package import GyreBase
 extension MemberRecord {
     private static let formatLabel = "format"
     private static let diskFormatLabel = "disk"
+    private static let holdFormatLabel = "hold-format"
 
     /// The newest version that the node's program reads.
     package var format: FormatVersion { self.version(Self.formatLabel) ?? .unversioned }
 
     /// The version that a program must read to open the node's data directory.
     package var diskFormat: FormatVersion { self.version(Self.diskFormatLabel) ?? .first }
+
+    /// Whether the node's operator keeps the cluster from adopting a newer format, so that a rollback stays possible.
+    package var holdsFormat: Bool {
+        get { self.labels.contains { $0.name == Self.holdFormatLabel } }
+        set {
+            self.labels.removeAll { $0.name == Self.holdFormatLabel }
+            if newValue { self.labels.append(MemberLabel(name: Self.holdFormatLabel, value: "yes")) }
+            self.labels.sort()
+        }
+    }
 
     /// Says what the program reads, and what one that opens the data directory must read.
     package mutating func note(format: FormatVersion, disk: FormatVersion) {
@@ -24,35 +35,46 @@ extension MemberRecord {
     }
 }
 
-/// A new form of a record or a message is written only where nobody is left who cannot read it.
+/// A format is written only where no member is left that cannot read it. Members that are down count too.
 extension Membership {
-    /// Whether forms of `format` may be written: every member reads them, also one that is down.
+    /// Whether the program of every member reads `format`.
+    package func allMembersRead(_ format: FormatVersion) -> Bool { self.allMembers { $0.format >= format } }
+
+    /// Whether no member can go back to a program that does not read `format`.
     ///
-    /// Of forms that stay on disks, no member may be able to go back to a program that does not read them either. So the first time
-    /// that somebody asks, while all members are up, this node notes on its disk that there is no way back; the others follow, and
-    /// the answer is yes once all have.
-    package mutating func mayWrite(_ format: FormatVersion, into effects: inout [MembershipEffect]) -> Bool {
-        guard self.isEverybody({ $0.format >= format }) else { return false }
-        guard format.staysOnDisks else { return true }
-        if self.me.diskFormat < format, self.isEverybody({ $0.liveness != .dead }) {
-            self.raiseDisk(to: format, into: &effects)
-            self.finish(into: &effects)
-        }
-        return self.isEverybody { $0.diskFormat >= format }
+    /// For a format that leaves nothing on disk, it is enough that all members read it.
+    package func allMembersHaveAdopted(_ format: FormatVersion) -> Bool {
+        self.allMembersRead(format) && (!format.staysOnDisks || self.allMembers { $0.diskFormat >= format })
     }
 
-    /// Notes that there is no way back for this node's disk, which is about to get forms of `format` that another node has written.
-    package mutating func keep(_ format: FormatVersion, into effects: inout [MembershipEffect]) {
+    /// Whether this node may be the first to adopt `format`: all members read it, are up, and do not hold their format.
+    ///
+    /// A member that is down may be in the middle of a rollback.
+    package func mayLeadAdoption(of format: FormatVersion) -> Bool {
+        self.allMembers { $0.liveness != .dead && !$0.holdsFormat && $0.format >= format }
+    }
+
+    /// Raises the format of the local disk, which cannot be undone. The other members follow.
+    package mutating func adopt(_ format: FormatVersion, into effects: inout [MembershipEffect]) {
         guard self.me.diskFormat < format else { return }
         self.raiseDisk(to: format, into: &effects)
         self.finish(into: &effects)
     }
 
-    /// Notes that there is no way back where another member has. A node that is new in the cluster does the same.
+    /// Tells the other members whether this node holds its format.
+    package mutating func holdFormat(_ holds: Bool, into effects: inout [MembershipEffect]) {
+        guard self.me.holdsFormat != holds else { return }
+        self.me.holdsFormat = holds
+        self.raiseOwnRecord()
+        self.finish(into: &effects)
+    }
+
+    /// Adopts the newest format that another member has adopted. A hold does not prevent this, because that member may
+    /// already send data in the format.
     mutating func followDisks(into effects: inout [MembershipEffect]) {
         var format = self.me.diskFormat
         for peer in self.peers where peer.record.state != .removed { format = max(format, peer.record.diskFormat) }
-        guard format > self.me.diskFormat, self.isEverybody({ $0.format >= format }) else { return }
+        guard format > self.me.diskFormat, self.allMembersRead(format) else { return }
         self.raiseDisk(to: format, into: &effects)
     }
 
@@ -63,7 +85,7 @@ extension Membership {
         self.noteOwnChange()
     }
 
-    private func isEverybody(_ condition: (MemberRecord) -> Bool) -> Bool {
+    private func allMembers(_ condition: (MemberRecord) -> Bool) -> Bool {
         condition(self.me) && self.peers.allSatisfy { $0.record.state == .removed || condition($0.record) }
     }
 }

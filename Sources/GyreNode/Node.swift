@@ -27,7 +27,7 @@ package struct Node: ~Copyable {
     package internal(set) var otherRing: Ring?
     /// Counts the changes of the ring that are over.
     package var ringEpoch: UInt64 { self.ringChange.state.version }
-    /// That of the own record, which has it as a text.
+    /// The disk format, cached from this node's member record.
     package internal(set) var diskFormat: FormatVersion
     /// What happened so far.
     package internal(set) var counters = NodeCounters()
@@ -88,8 +88,6 @@ package struct Node: ~Copyable {
     var draining = false
     private var drained = false
     private var membershipTick = Instant.start
-    /// Whether clients may be given contexts that nodes of 8569ea5 refuse.
-    package private(set) var givesRiakContexts = false
     var membershipEffects: [MembershipEffect] = []
     /// Places of a table that were just looked for; a buffer.
     var found: [Int] = []
@@ -128,7 +126,7 @@ package struct Node: ~Copyable {
         }
         let open = try Self.openTransactions(of: recovered)
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
-        let me = me.describing(recovered)
+        let me = me.describing(recovered, holdsFormat: options.holdsFormat)
         self.options = options
         self.now = now
         self.me = me.node
@@ -174,7 +172,7 @@ package struct Node: ~Copyable {
         self.cuts = CutState(life: ownLife)
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
-        self.transactions = TransactionState(life: ownLife, format: me.format, at: now.instant)
+        self.transactions = TransactionState(life: ownLife, at: now.instant)
         self.ballots = BallotState(counter: BallotCounter(document: recovered.ballots, life: ownLife, at: now.instant))
         self.recover(recovered, transactions: open)
     }
@@ -426,6 +424,7 @@ package struct Node: ~Copyable {
         self.gossipAccess(random: &random)
         self.continueAccess()
         self.continueRing(random: &random)
+        self.adoptAutomaticFormats()
         self.continueTransactions(random: &random)
         self.collectExpired()
         self.noticeExpired()
@@ -439,15 +438,6 @@ package struct Node: ~Copyable {
         self.withMembership { membership, now, out in
             membership.tick(at: now, random: &random, into: &out)
         }
-        self.givesRiakContexts = self.mayWrite(.riakContexts)
-    }
-
-    /// Whether forms of records and messages that came with `format` may be written (`Membership.mayWrite`).
-    mutating func mayWrite(_ format: FormatVersion) -> Bool {
-        guard self.regionsRead(format) else { return false }
-        var mayWrite = false
-        self.withMembership { membership, _, out in mayWrite = membership.mayWrite(format, into: &out) }
-        return mayWrite
     }
 
     /// Says something to a peer.

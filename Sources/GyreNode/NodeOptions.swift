@@ -85,6 +85,8 @@ package struct NodeOptions: Sendable {
     package var lateWriteTimeout = TimeSpan.seconds(1)
     /// How fast exchanges, changes of the ring and hints go, in percent of what their options say; within `paces`.
     package internal(set) var pace = 100
+    /// Whether this node keeps its cluster from adopting a newer format, so that a rollback stays possible.
+    package var holdsFormat = false
     /// How hints are delivered.
     package var handoff = HandoffOptions()
     /// How the hash trees are kept.

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreMembership
 
 /// The settings that an operator may change while a node runs. Pure value.
 package struct Tuning: Hashable, Sendable {
@@ -10,13 +11,19 @@ package struct Tuning: Hashable, Sendable {
     package var antiEntropyInterval: TimeSpan?
     /// How long one pass of the scrub takes.
     package var scrubPeriod: TimeSpan
+    /// See `NodeOptions.holdsFormat`.
+    package var holdsFormat: Bool
 
     /// Joins them.
-    package init(slowThreshold: TimeSpan?, pace: Int, antiEntropyInterval: TimeSpan?, scrubPeriod: TimeSpan) {
+    package init(
+        slowThreshold: TimeSpan?, pace: Int, antiEntropyInterval: TimeSpan?, scrubPeriod: TimeSpan,
+        holdsFormat: Bool = false
+    ) {
         self.slowThreshold = slowThreshold
         self.pace = pace
         self.antiEntropyInterval = antiEntropyInterval
         self.scrubPeriod = scrubPeriod
+        self.holdsFormat = holdsFormat
     }
 }
 
@@ -31,6 +38,7 @@ extension NodeOptions {
         self.exchange.hasRounds = tuning.antiEntropyInterval != nil
         if let interval = tuning.antiEntropyInterval { self.exchange.interval = interval }
         self.trees.scrubPeriod = tuning.scrubPeriod
+        self.holdsFormat = tuning.holdsFormat
     }
 
     /// How hints are delivered at the pace.
@@ -55,6 +63,9 @@ extension Node {
     mutating func tune(_ tuning: Tuning) {
         let former = self.options
         self.options.tune(tuning)
+        if tuning.holdsFormat != former.holdsFormat {
+            self.withMembership { membership, _, out in membership.holdFormat(tuning.holdsFormat, into: &out) }
+        }
         self.trees.options = self.options.trees
         let now = self.now.instant
         if self.options.exchange.interval != former.exchange.interval {

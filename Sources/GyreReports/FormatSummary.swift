@@ -13,6 +13,10 @@ struct FormatSummary {
     private let oldest: (version: String, format: FormatVersion)?
     /// Whether the disks go to a newer format by themselves when the last node is upgraded.
     private let isFinal: Bool
+    /// The names of the members that hold the current format.
+    private let holders: [String]
+    /// The newest format that any disk has adopted.
+    private let diskFormat: FormatVersion
 
     /// Nil without members.
     init?(_ rows: [StatusSummary.Row]) {
@@ -21,7 +25,11 @@ struct FormatSummary {
             let least = members.map(\.format).min(), let disk = members.map(\.diskFormat).max()
         else { return nil }
         self.readByAll = least
-        self.isFinal = FormatVersion.between(least, newest.format).contains { $0.diskUpgrade == .automatic }
+        self.holders = members.filter(\.holdsFormat).map(\.name)
+        self.diskFormat = disk
+        self.isFinal =
+            self.holders.isEmpty
+            && FormatVersion.between(least, newest.format).contains { $0.diskUpgrade == .automatic }
         self.older = members.filter { Self.isOlder($0.softwareVersion, $0.format, than: newest) }
         self.late = members.filter { $0.format < newest.format }
         let needed = max(disk, .unversioned)
@@ -35,12 +43,11 @@ struct FormatSummary {
         return numbers(version).lexicographicallyPrecedes(numbers(other.softwareVersion))
     }
 
-    /// For people; nil unless an upgrade is under way.
+    /// For people; nil unless an upgrade is under way or the format is held.
     var text: String? {
-        guard !self.older.isEmpty else { return nil }
-        var text = self.older.map { "\($0.name) still runs \($0.softwareVersion) (format \($0.format))" }
-            .joined(separator: ", ")
-        if !self.late.isEmpty { text += ", so new features are not enabled yet" }
+        let sentences = [self.upgradeText, self.holdText].compactMap(\.self)
+        guard !sentences.isEmpty else { return nil }
+        var text = sentences.joined(separator: ". ")
         guard let (version, format) = self.oldest else {
             return "\(text). A rollback to an older version is not possible"
         }
@@ -48,11 +55,25 @@ struct FormatSummary {
         return self.isFinal ? "\(text), but only until the last node is upgraded" : text
     }
 
+    private var upgradeText: String? {
+        guard !self.older.isEmpty else { return nil }
+        let text = self.older.map { "\($0.name) still runs \($0.softwareVersion) (format \($0.format))" }
+            .joined(separator: ", ")
+        return self.late.isEmpty ? text : "\(text), so new features are not enabled yet"
+    }
+
+    private var holdText: String? {
+        guard !self.holders.isEmpty else { return nil }
+        return "Format \(self.diskFormat) is held by \(self.holders.joined(separator: ", ")) "
+            + "until you run 'gyre settings set hold-format=off'"
+    }
+
     /// For programs, with or without an upgrade.
     var json: JSONText {
         .object([
             ("read_by_all", .unsigned(UInt64(self.readByAll.rawValue))),
             ("waits_for", .list(self.late.map { .text($0.name) })),
+            ("held_by", .list(self.holders.map { .text($0) })),
             ("can_go_back_to", self.oldest.map { .text($0.version) } ?? .null),
             ("can_go_back_to_format", self.oldest.map { .unsigned(UInt64($0.format.rawValue)) } ?? .null),
         ])
@@ -60,6 +81,6 @@ struct FormatSummary {
 }
 
 extension StatusSummary {
-    /// Who still runs an older version and how far back one can go, in one line; nil when all run the same.
+    /// Who still runs an older version and how far back one can go, in one line; nil when all run the same and none holds its format.
     package var versions: String? { FormatSummary(self.rows)?.text }
 }

@@ -319,7 +319,7 @@ final class NodeShell {
             self.isServing = true
             // The first look at the time makes a node that has nobody to join a normal member.
             self.deliver(.tick)
-            self.board.givesRiakContexts.store(self.node.givesRiakContexts, ordering: .relaxed)
+            self.board.givesRiakContexts.store(self.node.allMembersRead(.riakContexts), ordering: .relaxed)
         }
         // The first node of a cluster serves in a moment, and says so then; all others wait for somebody, who may never come.
         guard !self.node.isFormingAlone else { return }
@@ -339,7 +339,6 @@ final class NodeShell {
         self.redis.onTick()
         self.returnMemoryIfScarce()
         self.publishClusterTime()
-        self.board.givesRiakContexts.store(self.node.givesRiakContexts, ordering: .relaxed)
         if !self.isReady { self.noticeServing() }
         if !self.flushIsScheduled { self.submitBatch() }
         let overdue = self.changeCallers { [now = self.now.instant] in $0.takeHandshakesOverdue(at: now) }
@@ -349,6 +348,7 @@ final class NodeShell {
 
     private func onSecond() {
         self.readClock()
+        self.board.givesRiakContexts.store(self.node.allMembersRead(.riakContexts), ordering: .relaxed)
         self.coming.age()
         self.continueDials()
         self.checkCertificates()

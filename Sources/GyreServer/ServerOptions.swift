@@ -102,6 +102,8 @@ package struct ServerOptions: Sendable {
     package var slowThreshold: TimeSpan? = .milliseconds(500)
     /// How long one pass of reading everything through takes.
     package var scrubPeriod = TimeSpan.seconds(24 * 3_600)
+    /// Whether the node keeps its cluster from adopting a newer format.
+    package var holdsFormat = false
     /// How fast repairs, transfers and hints go, in percent of what is usual.
     package var pace = 100
     /// How long after their time expired values are taken from the disk.
@@ -261,7 +263,7 @@ package struct ServerOptions: Sendable {
         options.tune(
             Tuning(
                 slowThreshold: self.slowThreshold, pace: self.pace, antiEntropyInterval: self.antiEntropyInterval,
-                scrubPeriod: self.scrubPeriod))
+                scrubPeriod: self.scrubPeriod, holdsFormat: self.holdsFormat))
         options.replaceAfter = self.replaceAfter
         options.exchange.recordsAllowance = .transfer(ofBytes: options.recordBytesMax)
         options.ringChange.suit(processors: System.coreCount)

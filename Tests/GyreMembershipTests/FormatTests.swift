@@ -96,3 +96,11 @@ import Testing
         }
     }
 }
+
+extension Membership {
+    /// Adopts a format for its first use, as a node does. Returns true once the format may be written.
+    mutating func mayWrite(_ format: FormatVersion, into effects: inout [MembershipEffect]) -> Bool {
+        if format.staysOnDisks, self.mayLeadAdoption(of: format) { self.adopt(format, into: &effects) }
+        return self.allMembersHaveAdopted(format)
+    }
+}

@@ -82,7 +82,7 @@ extension Node {
         // Nothing to do, and what there is may be told: the disk has it.
         guard let change else { return self.answerChanged(request, target) }
         // Where there are records of this form already, nobody is waited for: what is taken away must be taken away now.
-        guard self.access.spread.staged.format ?? .first >= change.format || self.mayWrite(change.format) else {
+        guard self.access.spread.staged.format ?? .first >= change.format || self.tryToAdopt(change.format) else {
             return self.letAccessWait(request, target, for: change.format, until: deadline)
         }
         guard let record = self.record(of: change) else { return self.refuseAccess(target) }
@@ -202,7 +202,7 @@ extension Node {
     private mutating func keepAccess(_ work: AccessWork) {
         // Behind this no program that does not know users, or their rules, opens the disk.
         let format = self.access.spread.staged.format ?? .access
-        self.withMembership { membership, _, out in membership.keep(format, into: &out) }
+        self.adopt(format)
         let tag = self.diskTag(.access(work))
         self.store(.keep(tag, document: .access, self.access.spread.staged.document))
     }
@@ -264,6 +264,7 @@ extension Node {
                 : "would ignore ACL rules for keys, channels and commands"
             return "\(old.name) runs an older version, which \(harm); upgrade all nodes first"
         }
+        if let objection = self.objectionOfHold(to: format) { return objection }
         if let away = members.first(where: { $0.liveness == .dead && $0.diskFormat < format }) {
             return
                 "\(away.name) is down, and this change must first upgrade the data format on every node; "

@@ -151,8 +151,9 @@ extension Node {
 
 extension MemberRecord {
     /// This record with the lease number and the author ID that the disk has.
-    func describing(_ recovered: RecoveredState) -> MemberRecord {
+    func describing(_ recovered: RecoveredState, holdsFormat: Bool) -> MemberRecord {
         var record = self
+        record.holdsFormat = holdsFormat
         record.note(leased: recovered.counterFloor)
         record.note(author: recovered.author ?? self.node)
         return record

@@ -20,7 +20,7 @@ struct FillingGate {
 extension Node {
     /// What must end before `node` may compare these tokens with this node; nil if nothing. Also tells `node` the floor.
     mutating func fillingGate(for node: NodeID, about tokens: ClosedRange<Token>) -> FillingGate? {
-        guard self.diskFormat >= .ballots,
+        guard self.hasAdopted(.ballots),
             self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
         else { return nil }
         // That node has not seen the tombstones that were removed here.

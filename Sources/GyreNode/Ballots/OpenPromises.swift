@@ -27,7 +27,7 @@ extension Node {
 
     /// Continues the background work that closes promises. Called with every tick.
     mutating func closeOpenPromises() {
-        guard self.diskFormat >= .ballots, !self.isNoMember else { return }
+        guard self.hasAdopted(.ballots), !self.isNoMember else { return }
         self.planFloorComparisons()
         self.closeFailedSets()
     }

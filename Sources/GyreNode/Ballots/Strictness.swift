@@ -27,7 +27,7 @@ extension Node {
     /// When a bucket would use ballots with these properties and this value of `strict-redis`.
     mutating func ballotUse(in bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool) -> BallotUse
     {
-        guard self.diskFormat >= .ballots, self.clusterID != nil, Self.showsOne(in: bucket, with: properties),
+        guard self.hasAdopted(.ballots), self.clusterID != nil, Self.showsOne(in: bucket, with: properties),
             self.hasMajorityQuorums(with: properties)
         else { return .never }
         guard self.allowsFallbacks(in: bucket, with: properties, isRedisStrict: isRedisStrict) else { return .always }
@@ -117,18 +117,7 @@ extension Node {
     /// Remembers that a forwarded request was refused without any effect.
     mutating func noteRefusal(_ failure: Failure, ofForward tag: UInt64, from node: NodeID) {
         let id = RequestID(client: node.rawValue, sequence: tag)
-        guard self.diskFormat >= .ballots, !failure.mayHaveEffect, self.requestLog[id] == nil else { return }
+        guard self.hasAdopted(.ballots), !failure.mayHaveEffect, self.requestLog[id] == nil else { return }
         self.requestLog.finish(id, .failed(failure), at: self.now.instant)
-    }
-
-    /// Records in the data directory that a record of a newer format is about to reach the disk.
-    mutating func noteFormat(of record: ByteBuffer) {
-        guard self.diskFormat < .largeValues else { return }
-        self.keepFormat(Siblings.requiredFormat(of: record))
-    }
-
-    mutating func keepFormat(_ format: FormatVersion) {
-        guard self.diskFormat < format else { return }
-        self.withMembership { membership, _, out in membership.keep(format, into: &out) }
     }
 }

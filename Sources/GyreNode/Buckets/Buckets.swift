@@ -111,7 +111,7 @@ extension Node {
         }
         let record = known.changed(to: properties, version: BucketVersion(counter: counter, node: self.me))
         // A disk has this format only after all nodes of all regions have been seen to read it.
-        self.keepChange(self.diskFormat >= .regionReplay ? record : record.withoutPropertyVersions, target)
+        self.keepChange(self.hasAdopted(.regionReplay) ? record : record.withoutPropertyVersions, target)
     }
 
     private mutating func keepChange(_ record: BucketRecord, _ target: ReplyTarget) {
@@ -121,9 +121,9 @@ extension Node {
 
     private mutating func keepBuckets(_ work: BucketWork) {
         if self.buckets.staged.records.contains(where: \.hasPropertyVersions) {
-            self.withMembership { membership, _, out in membership.keep(.regionReplay, into: &out) }
+            self.adopt(.regionReplay)
         } else if self.buckets.staged.records.contains(where: { $0.properties.home != nil }) {
-            self.withMembership { membership, _, out in membership.keep(.regions, into: &out) }
+            self.adopt(.regions)
         }
         let tag = self.diskTag(.buckets(work))
         self.store(.keep(tag, document: .buckets, self.buckets.staged.document))

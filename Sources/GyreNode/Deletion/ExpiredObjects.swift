@@ -10,7 +10,6 @@ import GyreStorage
 extension Node {
     /// Looks for objects with expired values, soonest first, as long as there are any.
     mutating func collectExpired() {
-        self.enableMerging()
         guard self.tombstones.expiring == 0, self.now.instant >= self.tombstones.expiryAt else { return }
         self.noteClockWatch()
         let moment = self.collectedBefore(self.now)

@@ -81,7 +81,7 @@ extension Node {
         let isDropped = siblings.isDroppable
         guard isDropped || self.mergesByRules(in: name.bucket) else {
             // Its bucket shows siblings again.
-            if self.tombstones.mergesByRules, entry.hasExpiry {
+            if self.hasAdopted(.merging), entry.hasExpiry {
                 self.tombstones.expiring += 1
                 let moment = self.believesExpiries(of: siblings) ? self.collectedBefore(self.now) : .ended
                 let tag = self.diskTag(.deletion(.collect(name)))

@@ -19,7 +19,7 @@ extension Node {
         self.tombstones.nextAt = self.now.instant.advanced(by: self.options.deletion.retryInterval)
         let members = self.collectors
         guard members.first == self.me, self.mayCollect, members.allSatisfy({ self.canTell($0) }),
-            self.mayWrite(.tombstoneGC)
+            self.allMembersRead(.tombstoneGC)
         else { return }
         self.tombstones.number &+= 1
         let round = TombstoneRound(

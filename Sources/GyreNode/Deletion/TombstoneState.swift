@@ -127,8 +127,5 @@ struct TombstoneState {
     /// Since when the clock has gone evenly, while what is older is not taken out; nil once it is.
     var expirySince: WallTime?
     var expiring = 0
-    /// Whether buckets with `conflicts=lww` merge by the rules, so that only rounds forget anything there.
-    var mergesByRules = false
-
     init(life: UInt64) { self.number = life }
 }

@@ -41,7 +41,7 @@ extension Node {
 
     /// Keeps a hint of this node's own.
     mutating func keepHint(for target: NodeID, _ name: ObjectName, _ record: ByteBuffer) {
-        self.noteFormat(of: record)
+        self.adoptFormat(of: record)
         let tag = self.diskTag(.hint(.own(target: target, name)))
         let hint = HintRequest.keep(target: target, name, record: record, at: self.now.wall)
         self.store(.hint(tag, hint))
@@ -62,7 +62,7 @@ extension Node {
             self.counters.overloaded += 1
             return self.send(node, .replicated(tag: tag, .overloaded))
         }
-        self.noteFormat(of: record)
+        self.adoptFormat(of: record)
         self.writes.recordBytes += record.readableBytes
         let work = self.diskTag(.hint(.kept(from: node, tag: tag, target: target, bytes: record.readableBytes)))
         let hint = HintRequest.keep(target: target, name, record: record, at: self.now.wall)

@@ -77,6 +77,7 @@ extension Node {
     /// Takes the ID of the cluster that `ring` describes. Other peers were accepted without a check, so they must connect again.
     private mutating func adopt(_ id: ClusterID, listedIn ring: RingState) {
         let participants = ring.participants
+        if ring.version == 0 { self.adoptFoundingFormat(with: participants) }
         self.setClusterID(id, keeping: participants + participants.map(self.ringChange.whoActs))
     }
 
@@ -93,7 +94,7 @@ extension Node {
     }
 
     private mutating func setClusterID(_ id: ClusterID?, keeping peers: [NodeID]) {
-        if id != nil { self.withMembership { membership, _, out in membership.keep(.clusterIdentity, into: &out) } }
+        if id != nil { self.adopt(.clusterIdentity) }
         self.identity.id = id
         self.forgetStrictness()
         self.effects.append(.keepClusterID(id, peers: peers))

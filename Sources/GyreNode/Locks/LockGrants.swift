@@ -81,7 +81,7 @@ extension Node {
 
     /// How long an object stays locked for a node that says no more. Older programs write for longer.
     var leaseAtOwner: TimeSpan {
-        self.diskFormat >= .quickLocks
+        self.hasAdopted(.quickLocks)
             ? TimeSpan(nanoseconds: self.options.lockLease.nanoseconds + 200_000_000) : self.options.lockFarewell
     }
 

@@ -41,7 +41,7 @@ extension Node {
         let (tag, name) = (self.locks.tag(index), self.locks[index].name)
         let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
         guard self.locks[index].owners.count == 2, let own = self.locks[index].owners.firstIndex(of: self.me),
-            self.locks[index].allowsFastPath, self.otherRing == nil, self.diskFormat >= .quickLocks,
+            self.locks[index].allowsFastPath, self.otherRing == nil, self.hasAdopted(.quickLocks),
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
         self.locks[index].owners.swapAt(0, own)

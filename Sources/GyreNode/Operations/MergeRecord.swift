@@ -113,7 +113,7 @@ extension Node {
         for entry in records {
             if source.countsTowardLoad { self.writes.recordBytes += entry.record.readableBytes }
             let tag = self.diskTag(source.work(for: entry, at: self.me))
-            self.noteFormat(of: entry.record)
+            self.adoptFormat(of: entry.record)
             switch source {
             case .peer, .readRepair, .verification, .localHint, .exchange, .servedExchange:
                 self.merge(entry, tag: tag, from: source, receivedAt: nil)
@@ -135,7 +135,7 @@ extension Node {
     ///
     /// Older programs would take a torn unsynced write for corruption. An urgent log may hold the transaction's own entry,
     /// which would then reach the disk after the merges.
-    private var mayMergeWithoutSync: Bool { self.diskFormat >= .fastCommits && !self.transactions.log.isUrgent }
+    private var mayMergeWithoutSync: Bool { self.hasAdopted(.fastCommits) && !self.transactions.log.isUrgent }
 
     /// `mergeRecords` for one record.
     @discardableResult

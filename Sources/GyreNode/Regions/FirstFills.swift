@@ -48,7 +48,7 @@ extension Node {
     ///
     /// The fills reach the disk in the same write as the links.
     mutating func learnLinks(_ records: [RegionRecord], isEmpty: Bool = false) {
-        if self.diskFormat >= .regionReplay {
+        if self.hasAdopted(.regionReplay) {
             let stage: FirstFill.Stage = isEmpty && !self.isLinked ? .runningFromEmpty : .running
             let state = self.regions
             let added = records.filter { !$0.isRemoved && $0.region != state.name && state.staged[$0.name] == nil }
@@ -61,12 +61,12 @@ extension Node {
     mutating func onFills(_ fills: [FirstFill]) {
         guard self.regions.fills.merge(fills) else { return }
         // The sender has adopted the format, so this node may do so too.
-        self.enableMerging()
+        self.adoptAutomaticFormats()
         self.keepRegions()
     }
 
     /// The fills that may be stored and sent.
-    var writableFills: [FirstFill] { self.diskFormat >= .regionReplay ? self.regions.fills.entries : [] }
+    var writableFills: [FirstFill] { self.hasAdopted(.regionReplay) ? self.regions.fills.entries : [] }
 
     mutating func tellFills(to member: NodeID) {
         let fills = self.writableFills

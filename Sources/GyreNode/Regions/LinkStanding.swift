@@ -93,7 +93,7 @@ extension Node {
     mutating func unlinkOwnRegion(_ cause: RemovalCause) {
         guard var own = self.regions.own else { return }
         // Members that run an older program cannot read the other causes.
-        own.removal = self.diskFormat >= .clusterIdentity ? cause : .removed
+        own.removal = self.hasAdopted(.clusterIdentity) ? cause : .removed
         if own.removal != cause { self.event(.region(own.region, cause.text(for: own.region))) }
         self.learn([own])
     }

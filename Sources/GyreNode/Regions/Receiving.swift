@@ -57,19 +57,7 @@ extension Node {
 
     private mutating func admits(_ item: Inbox.Item) -> Bool {
         !self.isNoMember && !self.isForeign(item.record.name.token)
-            && self.regions.connections[item.arrival.connection] != nil && self.isReadByAll(item.record.record)
-    }
-
-    /// Whether all nodes can read `record`. If not, the sender tries again later.
-    ///
-    /// A record of a newer format raises the format of the data directory, which would exclude a node with an older program. The other
-    /// region sends such records only if it knows no older node, but one may have joined a moment ago.
-    private func isReadByAll(_ record: ByteBuffer) -> Bool {
-        guard self.diskFormat < .largeValues else { return true }
-        let format = Siblings.requiredFormat(of: record)
-        guard self.diskFormat < format else { return true }
-        return self.regionsRead(format)
-            && self.membership.members.allSatisfy { $0.state == .removed || $0.format >= format }
+            && self.regions.connections[item.arrival.connection] != nil && self.mayAdoptFormat(of: item.record.record)
     }
 
     mutating func onMerged(_ arrival: Arrival, _ place: Int, _ outcome: StorageOutcome) {

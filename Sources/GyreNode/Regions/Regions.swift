@@ -1,4 +1,4 @@
-package import GyreBase
+import GyreBase
 import GyreMembership
 import GyreMessages
 import GyreRing
@@ -33,21 +33,12 @@ extension Node {
     /// `isReachable`, for a node of any region.
     func canTell(_ node: NodeID) -> Bool { self.isReachable(node) || self.regions.connection(to: node) != nil }
 
-    /// Whether no node of another region is left that might not read a format.
-    package func regionsRead(_ format: FormatVersion) -> Bool {
-        format <= .regions
-            || self.regions.remotes.allSatisfy { $0.note.nodes.map(\.format).min() ?? 0 >= format.rawValue }
-    }
-
-    /// Why nothing of this can be begun here, if so.
+    /// Why regions and the change feed cannot be used yet; nil if they can.
     var refusalOfRegions: String? {
-        mutating get {
-            self.enableMerging()
-            guard self.diskFormat < .regions else { return nil }
-            return
-                "regions and the change feed are not available until all nodes have been up at the same time "
-                + "with version 0.10.0 or later"
-        }
+        guard !self.hasAdopted(.regions) else { return nil }
+        return self.objectionOfHold(to: .regions)
+            ?? "regions and the change feed are not available until all nodes have been up at the same time "
+            + "with version 0.10.0 or later"
     }
 
     mutating func onRegionInquiry(_ inquiry: Inquiry, _ target: ReplyTarget, timeout: TimeSpan) {
@@ -55,6 +46,7 @@ extension Node {
         // The client hears why before it gives up.
         let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost) / 10 * 9)
         if inquiry.topic == .regionBarrier { return self.beginBarrier(target, until: deadline) }
+        self.adoptAutomaticFormats()
         if let reason = self.refusalOfRegions { return self.answer(target, .failed(.badRequest(reason))) }
         do {
             if inquiry.topic == .changes {
@@ -172,7 +164,7 @@ extension Node {
             notes: state.remotes.map(\.note), fills: self.writableFills)
         guard document != state.kept else { return }
         let format: FormatVersion = state.removal ?? .removed > .removed ? .clusterIdentity : .regions
-        self.withMembership { membership, _, out in membership.keep(format, into: &out) }
+        self.adopt(format)
         let tag = self.diskTag(.region(.kept(document)))
         state.keeping = tag.rawValue
         self.store(.keep(tag, document: .regions, document.fieldBytes))

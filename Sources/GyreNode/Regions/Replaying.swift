@@ -46,7 +46,7 @@ extension Node {
     private mutating func allowsReplay(_ item: Inbox.Item) -> Bool {
         let bucket = item.record.name.bucket
         guard item.arrival.exactPlaces?.contains(UInt64(item.place)) == false else { return false }
-        return self.diskFormat >= .regionReplay && self.mergesByRules(in: bucket)
+        return self.hasAdopted(.regionReplay) && self.mergesByRules(in: bucket)
             && self.buckets.table.properties(of: bucket)?.home == nil
     }
 

@@ -211,7 +211,7 @@ extension Node {
         let tag = self.regions.nextTag()
         let records = connection.batch.takeRecords()
         let message: RegionMessage =
-            self.diskFormat >= .regionReplay
+            self.hasAdopted(.regionReplay)
             ? .changes(tag: tag, records, exact: connection.batch.exactPlaces) : .records(tag: tag, records)
         self.say(.region(message), over: connection)
         remote.figures.sentBytes += UInt64(connection.batch.bytes)

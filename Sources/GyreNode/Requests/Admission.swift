@@ -68,7 +68,7 @@ extension Node {
     private mutating func coordinate(
         _ request: ClientRequest, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan
     ) {
-        if !self.tombstones.mergesByRules { self.enableMerging() }
+        if !self.hasAdopted(.merging) { self.adoptAutomaticFormats() }
         let needs = self.needed(by: request)
         if let failure = self.refusal(of: request, isPossible: needs != nil) {
             if failure == .overloaded { self.counters.overloaded += 1 }
@@ -124,7 +124,7 @@ extension Node {
                 $0.count >= all.needed
             }
             var wish = self.readOptions(for: get)
-            wish.skipsValues = wish.checksExistence && self.diskFormat >= .regionReplay
+            wish.skipsValues = wish.checksExistence && self.hasAdopted(.regionReplay)
             self.beginGet(
                 GetOperation(
                     target: target, name: name, wish: wish,
@@ -187,7 +187,7 @@ extension Node {
         if self.isTimeDisputed, self.setsExpiry(write) { return .clocksDisagree }
         if case .put = write {
             if request.valueBytes > self.valueBytesMax, case .put(let put) = write {
-                guard Collection.Kind(put.metadata) != nil, self.mayWrite(.journals) else {
+                guard Collection.Kind(put.metadata) != nil, self.tryToAdopt(.journals) else {
                     return .tooLarge(limit: UInt64(self.valueBytesMax))
                 }
                 // What a join has made larger must be written back by who has read it here, or it could never shrink.
@@ -212,7 +212,7 @@ extension Node {
 
     /// The longest value that every node accepts.
     private var valueBytesMax: Int {
-        self.diskFormat >= .largeValues
+        self.hasAdopted(.largeValues)
             ? self.options.valueBytesMax : min(self.options.valueBytesMax, StringJournal.bytesMax(in: self.diskFormat))
     }
 

@@ -97,7 +97,7 @@ extension Node {
             if self.isNoMember { return .notMember }
             // A flush skips keys that seem to have expired, and they would be back when the clock is set right.
             if self.isTimeDisputed { return .clocksDisagree }
-            guard self.mayWrite(.tombstoneGC) else {
+            guard self.allMembersRead(.tombstoneGC) else {
                 return .badRequest(
                     "a node runs an older version that cannot clear buckets; upgrade all nodes first")
             }

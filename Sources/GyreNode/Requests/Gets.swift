@@ -253,7 +253,7 @@ extension Node {
         }
         guard let siblings = try? Siblings(encoded: record) else { return .failed(.corrupt) }
         var shown =
-            if !latestOnly { siblings.hidingExpired(at: wall) } else if self.tombstones.mergesByRules {
+            if !latestOnly { siblings.hidingExpired(at: wall) } else if self.hasAdopted(.merging) {
                 siblings.merged(at: wall, hiddenNumbers: wish.knowsJournals)
             } else { siblings.showingLatest(at: wall) }
         if shown.versions.isEmpty {

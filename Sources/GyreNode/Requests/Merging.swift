@@ -10,7 +10,7 @@ package import NIOCore
 extension Node {
     /// Whether the siblings of that bucket are read as `Heads`.
     package mutating func mergesByRules(in bucket: ByteBuffer) -> Bool {
-        self.tombstones.mergesByRules && self.showsOne(in: bucket)
+        self.hasAdopted(.merging) && self.showsOne(in: bucket)
     }
 
     /// Whether it has `conflicts=lww`.
@@ -21,19 +21,6 @@ extension Node {
     /// Whether a bucket would have `conflicts=lww` with these properties.
     static func showsOne(in bucket: ByteBuffer, with properties: BucketProperties?) -> Bool {
         properties?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
-    }
-
-    /// Adopts the newest automatic format that all members read, and enables merging if the local disk's format allows it.
-    ///
-    /// Formats are adopted ahead of their first use, because a node may be down by then.
-    mutating func enableMerging() {
-        guard self.transactions.areKnown else { return }
-        for format in FormatVersion.automatic.reversed() {
-            let me = self.membership.me
-            guard format > me.diskFormat else { break }
-            if format <= me.format, self.knowsAllOwners, self.mayWrite(format) { break }
-        }
-        self.tombstones.mergesByRules = self.membership.me.diskFormat >= .merging
     }
 
     /// The write of who has read `record` at that time, where it showed a value of the date `latest`. It supersedes all that was read, and its

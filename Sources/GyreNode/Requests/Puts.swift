@@ -17,9 +17,7 @@ extension Node {
         let place = admission.ownPlace
         let hintTarget = admission.replicas.target(at: place)
         let (id, name) = (write.id, write.name)
-        if !self.disk.keepsValueFiles, request.valueBytes > ObjectRecord.largeBytes {
-            self.disk.keepsValueFiles = self.mayWrite(.valueFiles)
-        }
+        if !self.hasAdopted(.valueFiles), request.valueBytes > ObjectRecord.largeBytes { self.tryToAdopt(.valueFiles) }
         guard let update = self.update(for: write, asFallbackFor: hintTarget, admission) else {
             self.counters.overloaded += 1
             return self.answer(admission.target, .failed(.overloaded))
@@ -104,10 +102,10 @@ extension Node {
                 || put.metadata.isOfLongList(put.value))
             && put.metadata.shownFields.isEmpty
             && !put.metadata.isEnding && !put.metadata.isAppending
-            && Collection.Kind(put.metadata) != nil && self.mayWrite(.journals)
+            && Collection.Kind(put.metadata) != nil && self.tryToAdopt(.journals)
         var metadata = beginsJournal ? self.metadata(ofWhole: put).appending(to: .start) : put.metadata
         // The node that asks for the journal of a string may have adopted the format a moment before this one.
-        if self.diskFormat < .largeValues, put.metadata.appendsTo == .start { metadata = metadata.withoutAppending }
+        if !self.hasAdopted(.largeValues), put.metadata.appendsTo == .start { metadata = metadata.withoutAppending }
         let version = Version(
             dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry, metadata: metadata,
             value: put.value)

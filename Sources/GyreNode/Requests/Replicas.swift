@@ -250,7 +250,7 @@ extension Node {
         // Where no other owner has anything, nothing is known to put in its place: the record stays set aside.
         guard !heal.merged.isEmpty else { return }
         let record = heal.merged.encoded
-        self.noteFormat(of: record)
+        self.adoptFormat(of: record)
         self.renewAuthor(before: heal)
         self.refuseUnprepared()
         self.healing.replacing.insert(heal.name)

@@ -90,7 +90,7 @@ extension Node {
             self.hasWaited(for: forming, rank, least: delay), self.membership.includesRequiredSeeds(forming.map(\.node))
         else { return }
         // Founders that include an older program get their ID later, as in an upgrade.
-        let readsIDs = self.membership.members.allSatisfy { $0.state == .removed || $0.format >= .clusterIdentity }
+        let readsIDs = self.allMembersRead(.clusterIdentity)
         let id = state.nextClusterID ?? (readsIDs ? ClusterID(drawing: &random) : nil)
         let proposal = RingState(version: 0, base: [], next: forming, nextClusterID: id)
         if state.next != nil { return self.learn(proposal, isOwn: true) }

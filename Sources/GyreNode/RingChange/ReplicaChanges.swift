@@ -27,6 +27,7 @@ extension Node {
         if self.isNoMember { return self.answer(target, .failed(.notMember)) }
         let state = self.ringChange.state
         if self.change(toReplicas: count, of: state).isGranted { return self.answer(target, .ring(self.ringReport())) }
+        if let reason = self.objectionOfHold(to: .replicas) { return self.answer(target, .failed(.badRequest(reason))) }
         let request = ClientRequest.admin(.ring(.replicas(count)))
         guard self.rank(among: self.baseOwners) != nil else {
             // Only an owner can be sure that no later version of the ring is decided.
@@ -38,7 +39,7 @@ extension Node {
         guard self.early.count < EarlyRequest.countMax else { return self.answer(target, .failed(.overloaded)) }
         let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost))
         self.early.append(EarlyRequest(target: target, request: request, trace: nil, deadline: deadline))
-        guard self.ringChange.staged == state, self.mayWrite(.replicas) else { return }
+        guard self.ringChange.staged == state, self.tryToAdopt(.replicas) else { return }
         var proposal = state
         proposal.keep(replicas: self.options.quorum.replicas)
         proposal.propose(self.wantedOwners ?? self.baseOwners, replicas: count)

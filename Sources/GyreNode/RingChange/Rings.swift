@@ -172,10 +172,8 @@ extension Node {
 
     /// Stores a state. With `isNews`, it is then sent to all connected peers.
     mutating func keepRing(_ state: RingState, isNews: Bool = true) {
-        if state.format > .first {
-            self.withMembership { membership, _, out in membership.keep(state.format, into: &out) }
-        }
         self.adoptClusterID(of: state)
+        self.adopt(state.format)
         self.ringChange.staged = state
         self.ringChange.keepsInFlight += 1
         let tag = self.diskTag(.ring(.kept(state, isNews: isNews)))
@@ -203,7 +201,7 @@ extension Node {
         if state.version > 0 {
             self.withMembership { membership, _, out in membership.stopWaitingForSeeds(into: &out) }
         }
-        self.enableTransactions()
+        self.noteMetOwners()
     }
 
     /// Applies the stored ring at the start. It restores the cluster ID if `identity.json` was lost.
@@ -337,7 +335,7 @@ extension Node {
         // With a thousand members a look costs more than a tick has.
         guard self.now.instant >= self.ringChange.lookAt else { return }
         self.ringChange.lookAt = self.now.instant.advanced(by: self.options.ringChange.lookInterval)
-        let needsID = state.clusterID == nil && self.knowsAllOwners && self.mayWrite(.clusterIdentity)
+        let needsID = state.clusterID == nil && self.knowsAllOwners && self.tryToAdopt(.clusterIdentity)
         // A cluster from before IDs gets one by a change that leaves its owners as they are.
         guard state.next == nil, let wanted = self.wantedOwners ?? (needsID ? state.base : nil) else {
             self.ringChange.wish = []

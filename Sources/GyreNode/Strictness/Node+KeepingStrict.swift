@@ -13,7 +13,7 @@ package import NIOCore
 extension Node {
     /// The buckets that would be less strict after `request`. It must be refused if one of them has a large collection.
     package mutating func bucketsWeakened(by request: AdminRequest) -> [ByteBuffer] {
-        guard self.diskFormat >= .largeValues else { return [] }
+        guard self.hasAdopted(.largeValues) else { return [] }
         switch request {
         case .bucketSet(let name, let changes):
             // The node has a better error for a change that is invalid.
@@ -45,7 +45,7 @@ extension Node {
     ///
     /// This still applies while a node joins, so that a collection that became large just before the join is covered.
     mutating func keepLargeCollectionsStrict() {
-        guard !self.isRedisStrict, self.diskFormat >= .largeValues, !self.isLinked,
+        guard !self.isRedisStrict, self.hasAdopted(.largeValues), !self.isLinked,
             self.ring.members.count <= self.quorums.read.replicas
         else { return }
         let keys = self.storedLargeCollections()

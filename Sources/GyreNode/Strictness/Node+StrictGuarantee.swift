@@ -72,6 +72,6 @@ extension Node {
         if self.allowsFallbacks(in: bucket), !self.hasOnlyOwners || !BucketName.isRedisDatabase(bucket) {
             return .hasFallbacks
         }
-        return self.diskFormat >= .ballots || self.ring.members.isEmpty ? .awaitsRing : .awaitsUpgrade
+        return self.hasAdopted(.ballots) || self.ring.members.isEmpty ? .awaitsRing : .awaitsUpgrade
     }
 }

@@ -12,7 +12,7 @@ extension Node {
 
     /// Whether this node may write records: it serves clients, and no member can go back to a version that ignores them.
     var storesStrictness: Bool {
-        mutating get { self.diskFormat >= .ballots && self.clusterID != nil && !self.isNoMember }
+        mutating get { self.hasAdopted(.ballots) && self.clusterID != nil && !self.isNoMember }
     }
 
     /// Changes the setting for the whole cluster, and answers when the local disk has it.
@@ -60,7 +60,7 @@ extension Node {
 
     private mutating func keepStrictness(replyingTo target: ReplyTarget) {
         guard let cluster = self.clusterID else { preconditionFailure("strictness records need a cluster ID") }
-        self.withMembership { membership, _, out in membership.keep(.ballots, into: &out) }
+        self.adopt(.ballots)
         let tag = self.diskTag(.strictness(target))
         self.store(.keep(tag, document: .strictness, self.strictness.document(of: cluster)))
         self.strictness.switchover.wake()

@@ -16,11 +16,6 @@ extension Node {
         return self.peers.reachable.reduce(rings) { $0 &* 0x100_0000_01B3 &+ $1.rawValue }
     }
 
-    /// Whether every member reads that format, including those that are down.
-    package func allMembersRead(_ format: FormatVersion) -> Bool {
-        self.membership.members.allSatisfy { $0.state == .removed || $0.format >= format }
-    }
-
     /// Whether a peer is connected and alive, and its disk has not stalled.
     package func canReach(_ node: NodeID) -> Bool { self.isReachable(node) }
 

@@ -65,9 +65,6 @@ struct DiskSpace {
     var isFull = false
     /// Whether the store is known to have a damaged file.
     var isDamaged = false
-    /// Whether large records may lie in files of their own, here and everywhere.
-    var keepsValueFiles = false
-
     /// What is left while the disk is full; nil while it is not.
     var roomIfFull: DiskRoom? { self.isFull ? self.room : nil }
 

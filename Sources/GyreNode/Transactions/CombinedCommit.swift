@@ -17,7 +17,7 @@ struct CombinedCommit {
 extension Node {
     /// Whether the vote of this node and of either other holder is enough for the transaction and for its decision.
     func mayCombineCommit(of own: Coordination) -> Bool {
-        guard self.diskFormat >= .fastCommits, own.holders.count == 3, own.passed.isEmpty else { return false }
+        guard self.hasAdopted(.fastCommits), own.holders.count == 3, own.passed.isEmpty else { return false }
         // If this node cannot prepare, the loss of its only author ends the transaction, for which nobody else was asked.
         guard own.authors == [self.me] else { return false }
         // Recovery begins soon after the proposal, and would abort a transaction whose records are still on their way.

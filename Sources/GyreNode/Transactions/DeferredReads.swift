@@ -24,7 +24,7 @@ extension Node {
     /// Whether this read of a strict key may ask only one holder.
     mutating func mayDeferValidation(ofKeyAt place: Int, in own: Coordination, reads: Int) -> Bool {
         let key = own.keys[place]
-        guard own.defersValidation, self.diskFormat >= .fastCommits else { return false }
+        guard own.defersValidation, self.hasAdopted(.fastCommits) else { return false }
         // A new owner may lack the record, and the votes guarantee no more than a majority.
         guard key.replicas.lists == nil, reads <= key.quorums.read.majority else { return false }
         guard key.read == nil else { return key.deferredRead != nil }

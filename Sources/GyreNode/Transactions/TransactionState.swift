@@ -23,11 +23,8 @@ struct TransactionState {
     static let silenceMost = TimeSpan.milliseconds(750)
     /// So many keys are locked, merged or hinted at a time.
     static let pieceMax = 1_024
-
-    /// Whether the format that this node reads has them.
-    let areKnown: Bool
-    /// Whether every member runs a program that has them, for good.
-    var isEnabled = false
+    /// Whether this node has known the records of all owners at some time since its start.
+    var hasMetOwners = false
     var flushedAt: Instant?
     /// Until then, transactions also use slow owners.
     var includesSlowOwnersUntil = Instant.start
@@ -64,8 +61,9 @@ struct TransactionState {
 
     private var number: UInt64
 
-    init(life: UInt64, format: FormatVersion, at now: Instant) {
-        (self.number, self.areKnown, self.recent) = (life, format >= .transactions, RecentWrites(since: now))
+    init(life: UInt64, at now: Instant) {
+        self.number = life
+        self.recent = RecentWrites(since: now)
     }
 
     /// Operations of clients.

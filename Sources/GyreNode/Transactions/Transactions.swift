@@ -13,7 +13,7 @@ extension Node {
 
     /// Whether a transaction on these keys is atomic or refused. If not, its keys have to be written one by one.
     package mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
-        guard self.expectsTransactions else { return false }
+        guard self.expectsToAdopt(.transactions) else { return false }
         if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
         if names.contains(where: { self.usesBallots(in: $0.bucket) }) { return true }
         var hasMajorities = true
@@ -30,24 +30,13 @@ extension Node {
         return hasMajorities
     }
 
-    /// Whether they are enabled, or will be in a moment.
-    private var expectsTransactions: Bool {
-        self.transactions.isEnabled || self.membership.me.diskFormat >= .transactions
-            || self.membership.members.allSatisfy {
-                $0.state == .removed || $0.format >= .transactions && $0.liveness != .dead
-            }
-    }
+    /// The local disk's format is enough, because this node refuses older peers, and a holder adopts the format before it
+    /// prepares. A new node that fails early therefore disables nothing.
+    private var allowsTransactions: Bool { self.transactions.hasMetOwners && self.hasAdopted(.transactions) }
 
-    /// The own disk's format is enough: this node refuses older peers from then on, and a holder raises its own before it prepares. So a
-    /// newcomer that dies early turns nothing off.
-    mutating func enableTransactions() {
-        guard !self.transactions.isEnabled, self.transactions.areKnown, self.knowsAllOwners else { return }
-        self.transactions.isEnabled = self.mayWrite(.transactions) || self.membership.me.diskFormat >= .transactions
-    }
-
-    /// Owners that this node has not met may run an older program.
-    var knowsAllOwners: Bool {
-        mutating get { self.isFormed && self.ring.members.allSatisfy { self.membership.record(of: $0.node) != nil } }
+    /// Transactions wait until this node has once known the records of all owners.
+    mutating func noteMetOwners() {
+        if !self.transactions.hasMetOwners { self.transactions.hasMetOwners = self.knowsAllOwners }
     }
 
     /// When this node last took part in fixing the moment of a flush.
@@ -59,8 +48,8 @@ extension Node {
     mutating func onTransactionRequest(_ request: TransactionRequest, _ target: ReplyTarget, deadline: Instant? = nil) {
         switch request {
         case .begin(let id, let names, let defersValidation):
-            self.enableTransactions()
-            self.enableMerging()
+            self.noteMetOwners()
+            self.adoptAutomaticFormats()
             let hasWaited = deadline != nil
             let deadline = deadline ?? self.now.instant.advanced(by: Self.earlyMost)
             let mayAwaitOwners = deadline.since(self.now.instant) + Self.waitMost > Self.earlyMost
@@ -71,9 +60,9 @@ extension Node {
                 self.answer(target, .failed(.overloaded))
             } else if mayAwaitOwners, !self.isNoMember, self.needsConnections(toLock: names) {
                 self.transactions.early.append((request, target, deadline))
-            } else if self.transactions.isEnabled {
+            } else if self.allowsTransactions {
                 self.beginTransaction(id, names, defersValidation: defersValidation, target)
-            } else if self.expectsTransactions || !hasWaited {
+            } else if self.expectsToAdopt(.transactions) || !hasWaited {
                 self.transactions.early.append((request, target, deadline))
             } else {
                 self.answer(target, .failed(.conflict))
@@ -154,7 +143,7 @@ extension Node {
 
     /// Time passes.
     mutating func continueTransactions(random: inout SeededRandom) {
-        self.enableTransactions()
+        self.noteMetOwners()
         guard self.transactions.count > 0 || !self.transactions.parts.isEmpty else { return self.writeLogIfDue() }
         let (early, now) = (self.transactions.early, self.now.instant)
         self.transactions.early = []
@@ -208,9 +197,7 @@ extension Node {
     }
 
     mutating func log(_ record: TransactionRecord, of id: TransactionID) {
-        if !self.transactions.isEnabled {
-            self.withMembership { membership, _, out in membership.keep(.transactions, into: &out) }
-        }
+        self.adopt(.transactions)
         self.transactions.log.changes.append((record.kind.key(of: id), record.value(of: id)))
     }
 
@@ -221,7 +208,7 @@ extension Node {
     /// Cleanup waits for the next transaction, whose sync it can share.
     private mutating func writeLogIfDue() {
         guard !self.transactions.log.isEmpty else { return }
-        guard self.diskFormat >= .fastCommits, !self.draining else { return self.writeLog() }
+        guard self.hasAdopted(.fastCommits), !self.draining else { return self.writeLog() }
         let dueAt = self.transactions.log.dueAt ?? self.now.instant.advanced(by: TransactionLog.cleanupDelay)
         self.transactions.log.dueAt = dueAt
         if self.now.instant >= dueAt { self.writeLog() }
@@ -277,7 +264,7 @@ extension Node {
         }
         var figures = [
             StatusReport.Counter(name: StatusReport.transactionsOpen, value: UInt64(open.count)),
-            StatusReport.Counter(name: StatusReport.transactionsOff, value: self.expectsTransactions ? 0 : 1),
+            StatusReport.Counter(name: StatusReport.transactionsOff, value: self.expectsToAdopt(.transactions) ? 0 : 1),
         ]
         for part in open.prefix(8) where self.now.instant.since(part.since) > .seconds(2) {
             guard let voters = part.parties.map({ self.voters(of: $0).nodes }) else { continue }

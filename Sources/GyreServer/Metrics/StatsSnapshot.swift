@@ -72,7 +72,7 @@ package final class StatsSnapshot: Sendable {
     package static let samplesMax = 120
 
     private let kept = Mutex<[StatsSample]>([])
-    /// See `Node.givesRiakContexts`.
+    /// Whether all members accept contexts in the alphabet that Riak clients decode.
     let givesRiakContexts = Atomic<Bool>(false)
 
     /// The cluster's time minus the monotonic clock, in milliseconds.

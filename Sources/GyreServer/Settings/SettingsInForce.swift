@@ -32,7 +32,7 @@ package struct SettingsInForce: Sendable {
 
     private static func check(_ item: SettingsChange.Item) throws(ServerError) {
         switch (item.name, item.value) {
-        case (_, .atStart), (.slow, .off), (.antiEntropy, .off): return
+        case (_, .atStart), (.slow, .off), (.antiEntropy, .off), (.holdFormat, .on), (.holdFormat, .off): return
         case (.logLevel, .level(let word)) where Logger.Level(rawValue: word) != nil: return
         case (.pace, .percent(let percent)): try ServerOptions.check(pace: percent)
         case (.slow, .nanoseconds(let count)), (.antiEntropy, .nanoseconds(let count)),
@@ -67,7 +67,8 @@ package struct SettingsInForce: Sendable {
         let pace = if case .percent(let percent) = self.changes[.pace] { percent } else { self.start.pace }
         return Tuning(
             slowThreshold: span(.slow), pace: pace, antiEntropyInterval: span(.antiEntropy),
-            scrubPeriod: span(.scrub) ?? self.start.scrubPeriod)
+            scrubPeriod: span(.scrub) ?? self.start.scrubPeriod,
+            holdsFormat: self.changes[.holdFormat] ?? self.atStart(.holdFormat) == .on)
     }
 
     /// All settings, by name. `agreed` has what the cluster says of some, which counts where it differs.
@@ -92,6 +93,7 @@ package struct SettingsInForce: Sendable {
     private func atStart(_ name: SettingsChange.Name) -> SettingsChange.Value {
         switch name {
         case .antiEntropy: Self.time(self.start.antiEntropyInterval)
+        case .holdFormat: self.start.holdsFormat ? .on : .off
         case .logLevel: .level(self.startLevel.rawValue)
         case .pace: .percent(self.start.pace)
         case .scrub: Self.time(self.start.scrubPeriod)

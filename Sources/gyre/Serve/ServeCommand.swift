@@ -90,6 +90,10 @@ struct ServeCommand: AsyncParsableCommand {
     var antiEntropy: String?
     @Option(help: "Duration of one scrub, a background pass that checks all data for corruption. Default: 24h.")
     var scrub: String?
+    @Option(
+        help: "With on, the cluster keeps its data format, so that you can roll back an upgrade. Default: off.",
+        completion: .list(["on", "off"]))
+    var holdFormat: String?
     @Option(help: "Speed of repairs, data transfers and hinted handoff, from 1% to 1000%. Default: 100%.")
     var pace: String?
     @Option(help: "How long expired values stay on disk before they are removed. Default: 2m.")
@@ -473,6 +477,7 @@ struct ServeCommand: AsyncParsableCommand {
             options.hintBytesMax = UInt64(bytes)
         }
         options.isSloppy = try settings.isOn(self.sloppy, "sloppy") ?? true
+        options.holdsFormat = try settings.isOn(self.holdFormat, "hold-format") ?? false
         options.isRedisStrict = try settings.isOn(self.strictRedis, "strict-redis")
         options.runsScripts = try settings.isOn(self.scripts, "scripts") ?? true
         options.sendsEarly = try settings.isOn(self.sendEarly, "send-early") ?? false

@@ -14,7 +14,7 @@ final class ServeSettings {
             "writes", "durability", "http", "resp", "log-level", "anti-entropy", "scrub", "hints", "sloppy", "slow",
             "trace-file", "trace-file-max", "away-max", "replace-after", "http-allowed-host", "expiry-delay", "auth",
             "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "send-early", "region",
-            "advertise-region", "region-links", "change-log", "strict-redis", "resp-cluster",
+            "advertise-region", "region-links", "change-log", "strict-redis", "resp-cluster", "hold-format",
         ] + TLSServeFlags.names + AuditFlags.names)
     /// Other names of settings. Client commands and bucket properties use these for R and W.
     static let aliases = ["r": "reads", "w": "writes"]

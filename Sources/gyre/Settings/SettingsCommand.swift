@@ -31,7 +31,7 @@ struct SettingsCommand: AsyncParsableCommand {
 
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
-        @Argument(help: "Settings to show. Default: all.") var names: [String] = []
+        @Argument(help: "Settings to show. Default: all except hold-format.") var names: [String] = []
 
         func validate() throws {
             let known = ServeSettings.names.union(["config", "hold"]).union(ServeSettings.aliases.keys)
@@ -57,6 +57,7 @@ struct SettingsCommand: AsyncParsableCommand {
                   pace          speed of repairs, transfers and hinted handoff, 1% to 1000%
                   anti-entropy  interval between comparisons of replicas, or off
                   scrub         duration of one pass that checks all data for corruption
+                  hold-format   on to keep a rollback possible, off to finish an upgrade
 
                 To make a change permanent, also add it to the node's configuration.
                 """)
@@ -94,7 +95,8 @@ struct SettingsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let given = try self.names.map(SettingsCommand.changeable)
-            let names = SettingsChange.Name.allCases.filter { given.isEmpty || given.contains($0) }
+            // Releasing a hold cannot be undone, and older nodes do not know the setting.
+            let names = SettingsChange.Name.allCases.filter { given.isEmpty ? $0 != .holdFormat : given.contains($0) }
             try await self.chosen.change(names.map { SettingsChange.Item($0, .atStart) }, self.cluster)
         }
     }
@@ -123,6 +125,11 @@ struct SettingsCommand: AsyncParsableCommand {
     private static func value(_ text: String, of name: SettingsChange.Name) throws -> SettingsChange.Value {
         switch name {
         case .pace: return .percent(try ServerOptions.pace(in: text))
+        case .holdFormat:
+            guard let isOn = SwitchText.value(text) else {
+                throw ValidationError("hold-format must be on or off, not '\(text)'")
+            }
+            return isOn ? .on : .off
         case .logLevel:
             guard let level = Logger.Level(typed: text) else {
                 throw ValidationError("log-level must be \(Logger.Level.choices), not '\(text)'")

@@ -252,6 +252,34 @@ def test_format_22_regions_exchange_their_unsent_changes_and_keep_removed_increm
     check_both_regions({"removed": "2", "m1": "13"})
 
 
+def test_hold_format_keeps_a_rollback_possible_until_it_is_released(cluster):
+    extract("format21", cluster.directory)
+    nodes = cluster(0, partitions=8, hold_format="on")
+    recorded_format = disk_format(cluster.directory / "n1")
+    assert recorded_format < DISK_FORMAT
+    for name in "n1", "n2", "n3":
+        nodes.add(data=cluster.directory / name, wait=False)
+    nodes.wait_until_healthy()
+    assert nodes[0].client().pipeline([["SET", "held", "v" * 100_000], ["MSET", "x", 1, "y", 2]]) == ["OK", "OK"]
+    nodes[0].gyre("settings", "set", "hold-format=off", "--on=n1", "--on=n2")
+    nodes[0].gyre("settings", "reset")
+    until(lambda: nodes[0].json("status")["format"]["held_by"] == ["n3"], "only n3 holds the format")
+    assert nodes[0].json("status")["format"]["can_go_back_to_format"] == recorded_format
+    assert f"Format {recorded_format} is held by n3" in nodes[0].gyre("status").stdout
+    assert {disk_format(node.data) for node in nodes} == {recorded_format}
+
+    nodes[0].gyre("settings", "set", "hold-format=off")
+    until(lambda: {disk_format(node.data) for node in nodes} == {DISK_FORMAT}, "all nodes have adopted the newest format")
+
+
+def test_new_cluster_has_the_newest_format_when_it_serves_its_first_request(cluster):
+    nodes = cluster(3, wait=False)
+    until(lambda: not is_error(nodes[0].client()("SET", "first", 1)), "the cluster is founded")
+    nodes[2].kill()
+    assert {disk_format(node.data) for node in nodes} == {DISK_FORMAT}
+    assert nodes[0].client()("SET", "large", "v" * (9 << 20)) == "OK"
+
+
 def test_format_25_cluster_keeps_its_values_and_its_disk_format(cluster):
     recorded_format = disk_format(extract("format25", cluster.directory))
     nodes = cluster(0, partitions=8)

@@ -1,0 +1,45 @@
+import GyreBase
+import GyreMessages
+import GyreNode
+import NIOCore
+import Testing
+
+@Suite struct FormatAdoptionTests {
+    private let newest = FormatVersion.automatic.last
+
+    private func release(_ index: Int, in cluster: TestCluster) {
+        let tuning = Tuning(slowThreshold: nil, pace: 100, antiEntropyInterval: nil, scrubPeriod: .seconds(86_400))
+        cluster.deliver(index, .tune(tuning))
+        cluster.advance(.seconds(2))
+    }
+
+    @Test(arguments: [false, true])
+    func foundersAdoptTheNewestFormatWithTheClusterID(holdsFormat: Bool) throws {
+        let cluster = try TestCluster(count: 3, founder: 0) { $0.holdsFormat = holdsFormat }
+        cluster.connect()
+        for _ in 0..<1_000 where !cluster.nodes.allSatisfy({ $0.node.isFormed }) {
+            cluster.advance(.milliseconds(10))
+            for test in cluster.nodes where test.node.clusterID != nil { #expect(test.diskFormat == self.newest) }
+        }
+        #expect(cluster.nodes.allSatisfy { $0.node.isFormed })
+    }
+
+    @Test func foundersAdoptOnlyAFormatThatAllOfThemRead() throws {
+        let cluster = try TestCluster(count: 3, founder: 0, format: .directMessages)
+        cluster.connect()
+        cluster.advance(.seconds(10))
+        #expect(cluster.nodes.map(\.diskFormat) == [.ballots, .ballots, .ballots])
+    }
+
+    @Test func theFormatIsHeldUntilTheLastNodeReleasesIt() throws {
+        let cluster = try TestCluster(count: 3) { $0.holdsFormat = true }
+        cluster.advance(.seconds(2))
+        #expect(cluster.ask(0, try cluster.put("v", "k", seen: .overwrite)).isStored)
+        let heldFormats = cluster.nodes.map(\.diskFormat)
+        #expect(heldFormats.allSatisfy { $0 < .ballots })
+        for index in [0, 1] { self.release(index, in: cluster) }
+        #expect(cluster.nodes.map(\.diskFormat) == heldFormats)
+        self.release(2, in: cluster)
+        #expect(cluster.nodes.allSatisfy { $0.diskFormat == self.newest })
+    }
+}
