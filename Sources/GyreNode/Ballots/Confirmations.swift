@@ -193,7 +193,7 @@ extension Node {
         for owner in self.allOwners(of: name.token) {
             let place = self.locks[index].readers.firstIndex(of: owner)
             if let place, self.locks[index].answers[place]?.isReading ?? false { continue }
-            if owner != self.me, Siblings.isTail(record) || Siblings.largeJournal(in: record) != nil {
+            if owner != self.me, Self.needsCatchUp(record) {
                 self.owe(name, to: owner)
             } else if self.isReachable(owner), !self.peers.quiet.contains(owner) {
                 self.repair(name, at: owner, with: record)

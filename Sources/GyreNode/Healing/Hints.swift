@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreRing
 import GyreStorage
@@ -37,6 +38,16 @@ extension Node {
         self.counters.hintsKept += 1
         self.tombstones.hintsMet &+= 1
         self.handoff.insert(target)
+    }
+
+    /// A hint would store a whole journal again with every write, so its owner catches up from this node's disk instead.
+    static func needsCatchUp(_ record: ByteBuffer) -> Bool {
+        Siblings.isTail(record) || Siblings.largeJournal(in: record) != nil
+    }
+
+    /// Makes sure that an owner will receive a write that it has missed.
+    mutating func noteMissed(_ record: ByteBuffer, of name: ObjectName, by owner: NodeID) {
+        if Self.needsCatchUp(record) { self.owe(name, to: owner) } else { self.keepHint(for: owner, name, record) }
     }
 
     /// Keeps a hint of this node's own.

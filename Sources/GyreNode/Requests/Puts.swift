@@ -254,10 +254,7 @@ extension Node {
         guard let stored = self.puts[index].stored else { return }
         let owner = self.puts[index].replicas.owners.node(at: place)
         guard owner != self.me else { return }
-        if Siblings.isTail(stored.record) || Siblings.largeJournal(in: stored.record) != nil {
-            return self.owe(self.puts[index].name, to: owner)
-        }
-        self.keepHint(for: owner, self.puts[index].name, stored.record)
+        self.noteMissed(stored.record, of: self.puts[index].name, by: owner)
     }
 
     private mutating func onOwnRefusal(_ index: Int, _ refusal: StorageRefusal) {

@@ -176,11 +176,9 @@ extension Node {
             for node in key.replicas.owners where own.holder(node)?.hasVoted != true {
                 if node == self.me {
                     self.repair(key.name, at: node, with: record)
-                } else if Siblings.isTail(record) {
-                    self.owe(key.name, to: node)
                 } else {
-                    self.probe(node, with: record, of: key.name)
-                    self.keepHint(for: node, key.name, record)
+                    if !Self.needsCatchUp(record) { self.probe(node, with: record, of: key.name) }
+                    self.noteMissed(record, of: key.name, by: node)
                 }
             }
         }
