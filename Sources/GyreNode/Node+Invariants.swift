@@ -13,6 +13,7 @@ extension Node {
             try self.checkTransactionInvariants()
             try self.checkRegionInvariants()
             try self.checkCutInvariants()
+            try self.handoff.checkInvariants()
             return nil
         } catch {
             return error.description
@@ -40,7 +41,7 @@ extension Node {
         var logTrims = 0
         self.diskWork.visit { work in
             switch work {
-            case .merge(_, _, _, let bytes), .proposal(_, _, _, let bytes), .hint(.kept(_, _, _, let bytes)):
+            case .merge(_, _, _, let bytes), .proposal(_, _, _, let bytes), .fallback(.store(_, _, _, let bytes)):
                 sums.recordBytes += bytes
             case .served(.merge): servedMerges += 1
             case .buckets: bucketTables += 1

@@ -68,8 +68,7 @@ package struct Node: ~Copyable {
     var ringChange: RingChangeState
     var tombstones: TombstoneState
     var notices = ExpiryNotices()
-    var handoff: Handoff
-    var catchUps: CatchUps
+    let handoff: HintedHandoff<Node>
     var trees: TreeState
     var usage: UsageState
     var healing: Healing
@@ -160,9 +159,9 @@ package struct Node: ~Copyable {
         self.diskWork = SlotTable(kind: .diskWork, life: life)
         let mayHaveHeld = recovered.counterFloor > 1 && !known.isEmpty
         self.locks = LockTable(life: life, from: mayHaveHeld ? now.instant.advanced(by: options.lockFarewell) : .start)
-        self.handoff = Handoff(targets: recovered.hints.map(\.target), life: life)
         let ownLife = StableHash.xxh3(life, seed: me.node.rawValue)
-        self.catchUps = CatchUps(last: RequestID(client: ownLife, sequence: 0))
+        self.handoff = HintedHandoff(
+            recovered, me: me.node, partitionCount: options.partitionCount, life: life, client: ownLife)
         self.healing = Healing(
             life: life, budget: options.exchange.bytesPerSecond / 10,
             mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
@@ -192,7 +191,6 @@ package struct Node: ~Copyable {
         self.recoverAuthor(recovered)
         self.recoverTrees(recovered)
         self.recoverTransactions(open)
-        self.recoverMissedWrites(recovered.missedWrites)
     }
 
     /// Whether puts can be coordinated: dots are leased. The ring may still be unknown to a node that is joining.
@@ -406,8 +404,7 @@ package struct Node: ~Copyable {
         self.requestLog.expire(at: self.now.instant)
         self.leaseDots()
         self.continueAuthor()
-        self.deliverHints()
-        self.continueCatchUps()
+        self.handoff.onTick(&self)
         self.raiseExchangeBudget(self.now.instant.since(self.clocks.lastTick))
         self.clocks.lastTick = self.now.instant
         self.clocks.watch.look(at: self.now)
@@ -418,7 +415,7 @@ package struct Node: ~Copyable {
         self.continueRounds(random: &random)
         self.continueRebuild()
         self.continueRepairs()
-        self.compareMissedWrites()
+        self.handoff.compareMissedWrites(&self)
         self.gossipBuckets(random: &random)
         self.continueStrictness()
         self.gossipAccess(random: &random)

@@ -76,7 +76,7 @@ extension Node {
         }
         guard self.options.pace != former.pace else { return }
         self.healing.budget = 0
-        for index in self.handoff.targets.indices { self.handoff[index].nextAt = min(self.handoff[index].nextAt, now) }
+        self.handoff.endPauses(at: now)
     }
 
     /// Lets exchanges send the bytes of `span`, which has passed.

@@ -27,9 +27,6 @@ struct Healing: ~Copyable {
     /// Whether the disk of an earlier identity is to be made up for, and how far that is.
     var mustRebuild: Bool
     var rebuild: Rebuild?
-    /// Partitions in which other owners lack writes that no hint covers, and the owners that the disk names as such.
-    var missedWrites = MissedWrites()
-    var keptMissedWrites: [NodeID] = []
     /// Corrupt records.
     var heals: SlotTable<HealOperation>
     /// The keys whose healed records are being written. A second heal could renew the author ID needlessly.

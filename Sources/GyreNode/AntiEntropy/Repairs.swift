@@ -112,7 +112,7 @@ extension Node {
         switch message {
         case .start(let request): self.joinRepair(request, for: node)
         case .cancel(let id): self.leaveRepair(id)
-        case .missed(let owner, let partition): self.onMissedWrite(in: Int(partition), by: owner)
+        case .missed(let owner, let partition): self.handoff.onMissedWrite(in: Int(partition), by: owner, &self)
         case .counts(let id, let counts, let isOver):
             guard let run = self.healing.repairRuns.firstIndex(where: { $0.request.id == id }),
                 let part = self.healing.repairRuns[run].parts.firstIndex(where: { $0.node == node })
@@ -289,7 +289,9 @@ extension Node {
         if case .region(let region, let isDue) = purpose {
             return self.onCompared(operation.partition, with: region, mustRepeat: isDue && failure != nil)
         }
-        if purpose == .missedWrites { return self.onMissedWritesCompared(operation, succeeded: failure == nil) }
+        if purpose == .missedWrites {
+            return self.handoff.onMissedWritesCompared(operation, succeeded: failure == nil, &self)
+        }
         if purpose.isHandover { return self.noteHandedOver(operation, succeeded: failure == nil) }
         guard let index = self.healing.plans.firstIndex(where: { $0.purpose == purpose }) else { return }
         self.healing.plans[index].active -= 1

@@ -193,12 +193,12 @@ extension Node {
         for owner in self.allOwners(of: name.token) {
             let place = self.locks[index].readers.firstIndex(of: owner)
             if let place, self.locks[index].answers[place]?.isReading ?? false { continue }
-            if owner != self.me, Self.needsCatchUp(record) {
-                self.owe(name, to: owner)
+            if owner != self.me, CatchUps.replacesHint(for: record) {
+                self.handoff.scheduleCatchUp(of: name, for: owner, &self)
             } else if self.isReachable(owner), !self.peers.quiet.contains(owner) {
                 self.repair(name, at: owner, with: record)
             } else {
-                self.keepHint(for: owner, name, record)
+                self.handoff.keepHint(for: owner, name, record, &self)
             }
         }
     }

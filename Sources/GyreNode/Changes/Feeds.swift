@@ -74,7 +74,7 @@ extension Node {
         // No owner has a fallback's write before its hint is delivered.
         let entries = page.entries.prefix { entry in
             !entry.names.contains {
-                if case .fallback(let owner) = $0.origin { self.handoff.index(of: owner) != nil } else { false }
+                if case .fallback(let owner) = $0.origin { self.handoff.hasHints(for: owner) } else { false }
             }
         }
         place.position = page.entries.dropFirst(entries.count).first?.position ?? next

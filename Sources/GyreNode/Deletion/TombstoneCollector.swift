@@ -149,7 +149,7 @@ extension Node {
             return self.leaveTombstones()
         }
         // Hints go home by themselves, and with them what was read from those of others.
-        guard self.handoff.targets.isEmpty, self.tombstones.hintReaders.isEmpty else { return }
+        guard !self.handoff.hasHints, self.tombstones.hintReaders.isEmpty else { return }
         self.tombstones.part?.hintsMet = self.tombstones.hintsMet
         self.setPhase(.marked)
         for node in members where node != self.me { self.say(node, .tombstones(.marker(round: part.number))) }
@@ -158,7 +158,7 @@ extension Node {
 
     /// Whether no hint was met since the own marker, and the members are the same.
     private func isStillQuiet(_ part: TombstonePart) -> Bool {
-        part.view == self.collectionView && self.mayCollect && self.handoff.targets.isEmpty
+        part.view == self.collectionView && self.mayCollect && !self.handoff.hasHints
             && part.hintsMet == self.tombstones.hintsMet
     }
 

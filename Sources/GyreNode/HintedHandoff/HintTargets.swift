@@ -37,90 +37,46 @@ struct HintDelivery {
     let deadline: Instant
 }
 
-/// Which nodes hints are kept for, and how far each delivery has come. A value inside the node.
-struct Handoff: ~Copyable {
-    /// The state of one target.
-    struct Target {
-        let node: NodeID
-        /// Batches continue after this object; nil to begin at the first.
-        var cursor: ObjectName?
-        /// Whether a listing is awaited.
-        var isListing = false
-        /// Whether a hint was kept since the listing was asked for: it may have looked before, and come back late.
-        var hasNews = false
-        /// Deliveries not acknowledged and drops not reported.
-        var inFlight = 0
-        /// Whether the batch under way is the last one of this round.
-        var isLast = false
-        /// Whether a delivery of this round failed.
-        var hasFailed = false
-        /// Not before this time.
-        var nextAt = Instant.start
-        /// When the batch under way was begun.
-        var beganAt = Instant.start
-        /// Bytes and hints of the batch under way.
-        var bytes = 0
-        var count = 0
-        /// The most hints that were left after a drop, since the target was noted.
-        var most: UInt64 = 0
+/// The delivery of the hints that are stored for one node.
+struct HintTarget {
+    let node: NodeID
+    /// Batches continue after this object; nil to begin at the first.
+    var cursor: ObjectName?
+    /// Whether a listing is awaited.
+    var isListing = false
+    /// Whether a hint was kept since the listing was asked for: it may have looked before, and come back late.
+    var hasNews = false
+    /// Deliveries not acknowledged and drops not reported.
+    var inFlight = 0
+    /// Whether the batch under way is the last one of this round.
+    var isLast = false
+    /// Whether a delivery of this round failed.
+    var hasFailed = false
+    /// Not before this time.
+    var nextAt = Instant.start
+    /// When the batch under way was begun.
+    var beganAt = Instant.start
+    /// Bytes and hints of the batch under way.
+    var bytes = 0
+    var count = 0
+    /// The most hints that were left after a drop, since the target was noted.
+    var most: UInt64 = 0
 
-        /// How many hints a second bring the backlog home within the span that it is spread over.
-        func rate(_ options: HandoffOptions) -> Int {
-            let seconds = max(1, options.drainSpan.wholeMilliseconds / 1_000)
-            return max(options.hintsPerSecondMin, 1, Int(clamping: self.most / UInt64(seconds)))
-        }
-
-        /// How many hints the next batch may have: what its pace brings in a twentieth of a second.
-        func batchMax(_ options: HandoffOptions) -> Int {
-            min(options.batchMax, max(1, self.rate(options) / 20))
-        }
-
-        /// How long after its beginning the batch under way is followed by the next.
-        func pace(_ options: HandoffOptions) -> TimeSpan {
-            let byCount = Int64(self.count) * 1_000_000_000 / Int64(self.rate(options))
-            let byBytes = Int64(self.bytes) * 1_000_000_000 / Int64(max(1, options.bytesPerSecond))
-            return TimeSpan(nanoseconds: max(byCount, byBytes))
-        }
+    /// How many hints a second bring the backlog home within the span that it is spread over.
+    func rate(_ options: HandoffOptions) -> Int {
+        let seconds = max(1, options.drainSpan.wholeMilliseconds / 1_000)
+        return max(options.hintsPerSecondMin, 1, Int(clamping: self.most / UInt64(seconds)))
     }
 
-    /// The targets, sorted by node.
-    private(set) var targets: [Target] = []
-
-    /// Hints on their way.
-    var deliveries: SlotTable<HintDelivery>
-    /// By the node stood in for: the author under which this node coordinates in its place.
-    var authors: [NodeID: NodeID] = [:]
-
-    init(targets: [NodeID], life: UInt64) {
-        self.deliveries = SlotTable(kind: .delivery, life: life)
-        for node in targets.sorted() { self.insert(node) }
+    /// How many hints the next batch may have: what its pace brings in a twentieth of a second.
+    func batchMax(_ options: HandoffOptions) -> Int {
+        min(options.batchMax, max(1, self.rate(options) / 20))
     }
 
-    /// The place of a target.
-    func index(of node: NodeID) -> Int? { self.targets.firstIndex { $0.node == node } }
-
-    /// Notes that something is kept for `node`.
-    mutating func insert(_ node: NodeID) {
-        if let index = self.index(of: node) {
-            self.targets[index].hasNews = true
-            return
-        }
-        let place = self.targets.firstIndex { $0.node > node } ?? self.targets.count
-        self.targets.insert(Target(node: node), at: place)
-    }
-
-    /// Notes that `count` hints are left for `node`.
-    mutating func noteLeft(_ count: UInt64, of node: NodeID) {
-        guard let index = self.index(of: node) else { return }
-        self.targets[index].most = max(self.targets[index].most, count)
-    }
-
-    /// Notes that nothing is kept for the target at `index` any more.
-    mutating func remove(at index: Int) { self.targets.remove(at: index) }
-
-    /// The target at `index`, to be changed in place.
-    subscript(_ index: Int) -> Target {
-        get { self.targets[index] }
-        set { self.targets[index] = newValue }
+    /// How long after its beginning the batch under way is followed by the next.
+    func pace(_ options: HandoffOptions) -> TimeSpan {
+        let byCount = Int64(self.count) * 1_000_000_000 / Int64(self.rate(options))
+        let byBytes = Int64(self.bytes) * 1_000_000_000 / Int64(max(1, options.bytesPerSecond))
+        return TimeSpan(nanoseconds: max(byCount, byBytes))
     }
 }

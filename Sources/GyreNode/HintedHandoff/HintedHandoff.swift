@@ -1,272 +1,433 @@
 import GyreBase
-import GyreCausality
+import GyreMembership
 import GyreMessages
 import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Hinted handoff: keeping what a node misses, and bringing it home (Dynamo §4.6;
-/// docs/internals/repair.md#hinted-handoff).
+/// What hinted handoff needs from its node.
+protocol HandoffHost: NodeContext, ~Copyable {
+    /// Changes with the state of the ring.
+    var ringGeneration: UInt64 { get }
+    /// Whether comparisons must pause in favor of clients.
+    var mustYield: Bool { get }
+
+    /// The owners of a key. While the ring changes, these are the owners in both rings.
+    func allOwners(of token: Token) -> [NodeID]
+    func isInFlight(_ tag: UInt64) -> Bool
+    /// The sequence numbers of a client's puts that are in flight.
+    func sequencesOfPuts(from client: UInt64) -> Set<UInt64>
+
+    mutating func drawTemporaryAuthor() -> NodeID
+    mutating func adoptFormat(of record: ByteBuffer)
+    /// Tells tombstone collection that a hint was stored.
+    mutating func noteHintStored()
+    /// Merges a hint into the local store, and reports the result to `onDelivered`.
+    mutating func mergeHint(_ record: ByteBuffer, of name: ObjectName, delivery: UInt64)
+    /// Begins a put that leaves the key unchanged.
+    mutating func writeNothing(to name: ObjectName, as id: RequestID)
+    mutating func beginExchange(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose) -> Bool
+}
+
+/// Remembers the writes that owners have missed, and delivers them (docs/internals/repair.md#hinted-handoff).
 ///
-/// A hint is durable before it counts, goes to its owner or, when that is none any more, to the owners of today, and is
-/// dropped only after they have it on their disks (invariant 10). When the limit is reached new hints are refused and no
-/// old one is dropped.
-extension Node {
-    /// The author under which this node coordinates in the place of `target`.
+/// A missed write becomes a hint, a catch-up if it belongs to a journal, or a comparison if neither is possible.
+///
+/// A hint is durable before it counts toward a quorum. It is delivered to its target, or to the current owners if the
+/// target no longer owns the key, and is dropped only after they have it on disk (INV 10). At the limit, new hints are
+/// refused and no old ones are dropped.
+final class HintedHandoff<Host: HandoffHost & ~Copyable> {
+    /// The nodes for which hints are stored, sorted.
+    private var targets: [HintTarget]
+    private var deliveries: SlotTable<HintDelivery>
+    private var dropsInFlight = 0
+    /// For each target, the author ID under which this node coordinates in its place.
+    private var authors: [NodeID: NodeID] = [:]
+    private var catchUps: CatchUps
+    private var missedWrites = MissedWrites()
+    /// The nodes that the document `missedWrites` on disk names.
+    private var storedMissedNodes: [NodeID]
+
+    /// Resumes the work that the disk records. `client` identifies the node's own writes in this incarnation.
+    init(_ recovered: RecoveredState, me: NodeID, partitionCount: Int, life: UInt64, client: UInt64) {
+        self.targets = recovered.hints.map(\.target).sorted().map { HintTarget(node: $0) }
+        self.deliveries = SlotTable(kind: .delivery, life: life)
+        self.catchUps = CatchUps(client: client)
+        self.storedMissedNodes = recovered.missedWrites.map(MissedWrites.nodes(in:)) ?? []
+        // Nodes begin at different partitions, or they would send the same records at the same time.
+        let first = Int(StableHash.xxh3(me.rawValue, seed: 0) % UInt64(partitionCount))
+        for node in self.storedMissedNodes {
+            for step in 0..<partitionCount { self.missedWrites.note((first + step) % partitionCount, for: node) }
+        }
+    }
+
+    // MARK: - Queries
+
+    var hasHints: Bool { !self.targets.isEmpty }
+
+    /// Whether an owner lacks a write that a hint, a catch-up or a comparison has yet to deliver.
+    var hasUndeliveredWrites: Bool {
+        self.hasHints || self.catchUps.hasQueued || self.catchUps.hasBegun || !self.missedWrites.nodes.isEmpty
+    }
+
+    var deliveryTags: [UInt64] { self.deliveries.tags }
+    var statusCounters: [StatusReport.Counter] { self.missedWrites.counters }
+
+    func hasHints(for node: NodeID) -> Bool { self.index(of: node) != nil }
+
+    /// Whether the limit on the number of targets allows a hint for `node`.
+    func acceptsHints(for node: NodeID) -> Bool {
+        self.hasHints(for: node) || self.targets.count < HintBacklog.targetsMax
+    }
+
+    func isDelivering(_ tag: UInt64) -> Bool { self.deliveries.index(of: tag) != nil }
+
+    /// Whether a delivery chose its receivers under an earlier state of the ring.
+    func usesRing(before generation: UInt64) -> Bool { self.deliveries.contains { $0.generation < generation } }
+
+    func checkInvariants() throws(InvariantViolation) {
+        let inFlight = self.targets.reduce(0) { $0 + $1.inFlight }
+        try requireTotal("hints in flight", inFlight, recounted: self.deliveries.count + self.dropsInFlight)
+        try self.catchUps.checkInvariants()
+    }
+
+    private func index(of node: NodeID) -> Int? { self.targets.firstIndex { $0.node == node } }
+
+    /// Ends the pauses between batches, which were computed for another pace.
+    func endPauses(at now: Instant) {
+        for index in self.targets.indices { self.targets[index].nextAt = min(self.targets[index].nextAt, now) }
+    }
+
+    // MARK: - Storing hints
+
+    /// The author ID under which this node coordinates writes in place of `target`.
     ///
-    /// A context entry `(author, n)` claims all dots of the author up to n, which holds only as long as the record that has them is
-    /// here. A hint goes away when it is delivered, so its author goes with it: after the first drop a new one is
-    /// taken (docs/internals/causality.md).
-    mutating func fallbackAuthor(for target: NodeID) -> NodeID {
-        if let author = self.handoff.authors[target] { return author }
-        let author = self.authors.drawTemporary()
-        self.handoff.authors[target] = author
+    /// A context entry `(author, n)` claims all of the author's dots up to n, which is true only while the hint is stored
+    /// here. The author therefore changes whenever a hint is dropped (docs/internals/causality.md).
+    func fallbackAuthor(for target: NodeID, _ host: inout Host) -> NodeID {
+        if let author = self.authors[target] { return author }
+        let author = host.drawTemporaryAuthor()
+        self.authors[target] = author
         return author
     }
 
-    /// A healthy node that has no place among `replicas` yet: the next one clockwise.
-    func fallback(besides replicas: ReplicaSet, for token: Token) -> NodeID? {
-        let list = self.ring.preferenceList(for: token) {
-            self.isReachable($0) && !self.peers.quiet.contains($0) && !self.peers.degraded.contains($0)
-                && replicas.place(of: $0) == nil
+    /// The disk has stored a hint for `target`.
+    func onHintStored(for target: NodeID, _ host: inout Host) {
+        host.counters.hintsKept += 1
+        host.noteHintStored()
+        if let index = self.index(of: target) {
+            self.targets[index].hasNews = true
+        } else {
+            let index = self.targets.firstIndex { $0.node > target } ?? self.targets.count
+            self.targets.insert(HintTarget(node: target), at: index)
         }
-        return list.slots.first { replicas.place(of: $0.node) == nil }?.node
-    }
-
-    /// Remembers that hints are kept for `target`.
-    mutating func noteHint(for target: NodeID) {
-        self.counters.hintsKept += 1
-        self.tombstones.hintsMet &+= 1
-        self.handoff.insert(target)
-    }
-
-    /// A hint would store a whole journal again with every write, so its owner catches up from this node's disk instead.
-    static func needsCatchUp(_ record: ByteBuffer) -> Bool {
-        Siblings.isTail(record) || Siblings.largeJournal(in: record) != nil
     }
 
     /// Makes sure that an owner will receive a write that it has missed.
-    mutating func noteMissed(_ record: ByteBuffer, of name: ObjectName, by owner: NodeID) {
-        if Self.needsCatchUp(record) { self.owe(name, to: owner) } else { self.keepHint(for: owner, name, record) }
+    func noteMissed(_ record: ByteBuffer, of name: ObjectName, by owner: NodeID, _ host: inout Host) {
+        if CatchUps.replacesHint(for: record) {
+            self.scheduleCatchUp(of: name, for: owner, &host)
+        } else {
+            self.keepHint(for: owner, name, record, &host)
+        }
     }
 
     /// Keeps a hint of this node's own.
-    mutating func keepHint(for target: NodeID, _ name: ObjectName, _ record: ByteBuffer) {
-        self.adoptFormat(of: record)
-        let tag = self.diskTag(.hint(.own(target: target, name)))
-        let hint = HintRequest.keep(target: target, name, record: record, at: self.now.wall)
-        self.store(.hint(tag, hint))
+    func keepHint(for target: NodeID, _ name: ObjectName, _ record: ByteBuffer, _ host: inout Host) {
+        host.adoptFormat(of: record)
+        let tag = host.diskTag(.hint(.store(target: target, name)))
+        let hint = HintRequest.keep(target: target, name, record: record, at: host.now.wall)
+        host.store(.hint(tag, hint))
     }
 
-    /// Another coordinator asks this node to stand in for `target`.
-    mutating func onHint(from node: NodeID, _ tag: UInt64, for target: NodeID, _ name: ObjectName, _ record: ByteBuffer)
-    {
-        guard target != self.me else {
-            // It was taken for unreachable by somebody else.
-            return self.onReplicate(from: node, tag, name, record)
-        }
-        self.observe(record)
-        guard self.inFlight < self.options.inFlightMax, self.writes.recordBytes < self.options.recordBytesMax,
-            self.hasRoom(for: CollectionOfOne(NamedRecord(name: name, record: record)), need: .addition),
-            self.handoff.index(of: target) != nil || self.handoff.targets.count < HintBacklog.targetsMax
-        else {
-            self.counters.overloaded += 1
-            return self.send(node, .replicated(tag: tag, .overloaded))
-        }
-        self.adoptFormat(of: record)
-        self.writes.recordBytes += record.readableBytes
-        let work = self.diskTag(.hint(.kept(from: node, tag: tag, target: target, bytes: record.readableBytes)))
-        let hint = HintRequest.keep(target: target, name, record: record, at: self.now.wall)
-        self.store(.hint(work, hint))
-    }
-
-    /// Another coordinator reads what is kept for `target`.
-    mutating func onFetchHint(from node: NodeID, _ tag: UInt64, for target: NodeID, _ name: ObjectName, whole: Bool) {
-        guard target != self.me else { return self.onFetch(from: node, tag, name, whole ? .record : .digest) }
-        guard self.inFlight < self.options.inFlightMax else {
-            self.counters.overloaded += 1
-            return self.send(node, .fetched(tag: tag, .overloaded))
-        }
-        let work = self.diskTag(.hint(.fetch(from: node, tag: tag)))
-        let read = HintRequest.read(target: target, name, whole ? .record : .digest)
-        self.store(.hint(work, read))
-    }
-
-    /// The disk has answered about hints.
-    mutating func onHintWork(_ work: HintWork, _ outcome: StorageOutcome) {
+    /// Handles the reply to a storage request of this type.
+    func onDiskReply(_ work: HintWork, _ outcome: StorageOutcome, _ host: inout Host) {
         switch work {
-        case .own(let target, let name):
-            if case .merged = outcome { return self.noteHint(for: target) }
-            self.counters.hintsRefused += 1
-            self.noteMissedWrite(name, by: target)
-        case .kept(let node, let tag, let target, let bytes):
-            self.writes.recordBytes -= bytes
-            self.send(node, .replicated(tag: tag, self.keptOutcome(outcome, target)))
-        case .fetch(let node, let tag): self.send(node, .fetched(tag: tag, self.fetchOutcome(ofHint: outcome)))
-        case .list(let target): self.onHintList(target, outcome)
+        case .store(let target, let name):
+            if case .merged = outcome { return self.onHintStored(for: target, &host) }
+            host.counters.hintsRefused += 1
+            self.noteMissedWrite(name, by: target, &host)
+        case .list(let target): self.onHintList(target, outcome, &host)
         case .drop(let target):
+            self.dropsInFlight -= 1
             if case .dropped(let backlog, let wasDropped) = outcome {
-                if wasDropped { self.counters.hintsDelivered += 1 }
-                self.handoff.noteLeft(backlog.count, of: target)
+                if wasDropped { host.counters.hintsDelivered += 1 }
+                if let index = self.index(of: target) {
+                    self.targets[index].most = max(self.targets[index].most, backlog.count)
+                }
             }
-            self.deliveryEnded(target, failed: false)
+            self.deliveryEnded(target, failed: false, &host)
         }
     }
 
-    private mutating func keptOutcome(_ outcome: StorageOutcome, _ target: NodeID) -> ReplicateOutcome {
-        switch outcome {
-        case .merged:
-            self.noteHint(for: target)
-            return .durable
-        case .refused(.hintsFull):
-            self.counters.hintsRefused += 1
-            return .hintsFull
-        case .refused(.corrupt): return .corrupt
-        default:
-            self.counters.malformedMessages += 1
-            return .malformed
-        }
-    }
+    // MARK: - Delivering hints
 
-    private func fetchOutcome(ofHint outcome: StorageOutcome) -> FetchOutcome {
-        switch outcome {
-        case .record(let record, _): .record(record)
-        case .digest(let digest): .digest(digest.rawValue)
-        case .absent: .absent
-        default: .corrupt
-        }
+    /// Delivers hints and begins catch-ups. Called with every tick.
+    func onTick(_ host: inout Host) {
+        self.deliverHints(&host)
+        self.continueCatchUps(&host)
     }
-
-    // MARK: - Delivery
 
     /// Begins a batch for every target that can take one.
-    mutating func deliverHints() {
-        for index in self.handoff.targets.indices {
-            let target = self.handoff[index]
-            guard !target.isListing, target.inFlight == 0, self.now.instant >= target.nextAt,
-                !self.ring.members.isEmpty,
-                self.isReachable(target.node) || !self.isOwner(target.node)
+    private func deliverHints(_ host: inout Host) {
+        for index in self.targets.indices {
+            let target = self.targets[index]
+            guard !target.isListing, target.inFlight == 0, host.now.instant >= target.nextAt,
+                !host.ring.members.isEmpty,
+                host.isReachable(target.node) || !self.isOwner(target.node, host)
             else { continue }
-            self.handoff[index].isListing = true
-            self.handoff[index].hasNews = false
-            self.handoff[index].beganAt = self.now.instant
-            let tag = self.diskTag(.hint(.list(target: target.node)))
+            self.targets[index].isListing = true
+            self.targets[index].hasNews = false
+            self.targets[index].beganAt = host.now.instant
+            let tag = host.diskTag(.hint(.list(target: target.node)))
             let list = HintRequest.list(
-                target: target.node, after: target.cursor, countMax: target.batchMax(self.options.pacedHandoff),
-                bytesMax: self.options.handoff.batchBytesMax)
-            self.store(.hint(tag, list))
+                target: target.node, after: target.cursor, countMax: target.batchMax(host.options.pacedHandoff),
+                bytesMax: host.options.handoff.batchBytesMax)
+            host.store(.hint(tag, list))
         }
     }
 
     /// Whether `node` is a member that owns ranges; only then are its hints its own.
-    private func isOwner(_ node: NodeID) -> Bool {
-        self.ring.members.contains { $0.node == node }
-            || self.otherRing?.members.contains { $0.node == node } ?? false
+    private func isOwner(_ node: NodeID, _ host: borrowing Host) -> Bool {
+        host.ring.members.contains { $0.node == node }
+            || host.otherRing?.members.contains { $0.node == node } ?? false
     }
 
-    private mutating func onHintList(_ target: NodeID, _ outcome: StorageOutcome) {
-        guard let index = self.handoff.index(of: target) else { return }
-        self.handoff[index].isListing = false
+    private func onHintList(_ target: NodeID, _ outcome: StorageOutcome, _ host: inout Host) {
+        guard let index = self.index(of: target) else { return }
+        self.targets[index].isListing = false
         guard case .listed(let page) = outcome else {
-            self.handoff[index].isLast = true
-            return self.deliveryEnded(target, failed: true)
+            self.targets[index].isLast = true
+            return self.deliveryEnded(target, failed: true, &host)
         }
-        if page.entries.isEmpty, self.handoff[index].cursor == nil, !self.handoff[index].hasNews {
+        if page.entries.isEmpty, self.targets[index].cursor == nil, !self.targets[index].hasNews {
             // A hint that is being kept right now puts its target back when it is durable.
-            return self.handoff.remove(at: index)
+            self.targets.remove(at: index)
+            return
         }
-        self.handoff[index].isLast = page.isComplete
-        self.handoff[index].cursor = page.entries.last?.name
-        self.handoff[index].bytes = page.entries.reduce(0) { $0 + $1.bytes }
-        self.handoff[index].count = page.entries.count
-        self.handoff[index].inFlight = page.entries.count
+        self.targets[index].isLast = page.isComplete
+        self.targets[index].cursor = page.entries.last?.name
+        self.targets[index].bytes = page.entries.reduce(0) { $0 + $1.bytes }
+        self.targets[index].count = page.entries.count
+        self.targets[index].inFlight = page.entries.count
         for entry in page.entries {
             if let digest = entry.digest {
-                self.deliver(entry.name, entry.record, digest, of: target)
+                self.deliver(entry.name, entry.record, digest, of: target, &host)
             } else {
                 // The hint is unreadable, so a comparison has to bring its target what it lacks.
-                self.counters.corruptRecords += 1
-                self.noteMissedWrite(entry.name, by: target)
-                self.drop(entry.name, nil, of: target)
+                host.counters.corruptRecords += 1
+                self.noteMissedWrite(entry.name, by: target, &host)
+                self.drop(entry.name, nil, of: target, &host)
             }
         }
-        if page.entries.isEmpty { self.deliveryEnded(target, failed: false) }
+        if page.entries.isEmpty { self.deliveryEnded(target, failed: false, &host) }
     }
 
-    private mutating func deliver(_ name: ObjectName, _ record: ByteBuffer, _ digest: RecordDigest, of target: NodeID) {
-        let owners = self.allOwners(of: name.token)
+    private func deliver(
+        _ name: ObjectName, _ record: ByteBuffer, _ digest: RecordDigest, of target: NodeID, _ host: inout Host
+    ) {
+        let owners = host.allOwners(of: name.token)
         // Who was an owner when the hint was kept may be none now: then it is owed to all owners of today.
         let receivers = owners.contains(target) ? [target] : owners
-        guard !receivers.isEmpty else { return self.deliveryEnded(target, failed: true) }
-        let tag = self.handoff.deliveries.insert(
+        guard !receivers.isEmpty else { return self.deliveryEnded(target, failed: true, &host) }
+        let tag = self.deliveries.insert(
             HintDelivery(
                 target: target, name: name, digest: digest, waiting: receivers,
-                generation: self.ringChange.generation,
-                deadline: self.now.instant.advanced(by: self.options.handoff.timeout)))
+                generation: host.ringGeneration,
+                deadline: host.now.instant.advanced(by: host.options.handoff.timeout)))
         for node in receivers {
-            if node == self.me {
-                self.mergeRecord(record, of: name, from: .localHint(delivery: tag))
+            if node == host.me {
+                host.mergeHint(record, of: name, delivery: tag)
             } else {
-                self.send(node, .replicate(tag: tag, name: name, record: record))
+                host.send(node, .replicate(tag: tag, name: name, record: record))
             }
         }
     }
 
     /// A receiver has answered a delivery.
-    mutating func onHintDelivered(to node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome) {
-        guard let index = self.handoff.deliveries.index(of: tag), self.handoff.deliveries[index].waiting.contains(node)
+    func onDelivered(to node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome, _ host: inout Host) {
+        guard let index = self.deliveries.index(of: tag), self.deliveries[index].waiting.contains(node)
         else { return }
-        let target = self.handoff.deliveries[index].target
+        let target = self.deliveries[index].target
         guard outcome == .durable else {
-            _ = self.handoff.deliveries.remove(index)
-            return self.deliveryEnded(target, failed: true)
+            _ = self.deliveries.remove(index)
+            return self.deliveryEnded(target, failed: true, &host)
         }
-        self.handoff.deliveries[index].waiting.removeAll { $0 == node }
-        guard self.handoff.deliveries[index].waiting.isEmpty else { return }
-        let delivery = self.handoff.deliveries.remove(index)
-        self.drop(delivery.name, delivery.digest, of: target)
+        self.deliveries[index].waiting.removeAll { $0 == node }
+        guard self.deliveries[index].waiting.isEmpty else { return }
+        let delivery = self.deliveries.remove(index)
+        self.drop(delivery.name, delivery.digest, of: target, &host)
     }
 
-    private mutating func drop(_ name: ObjectName, _ digest: RecordDigest?, of target: NodeID) {
-        self.handoff.authors[target] = nil
-        let tag = self.diskTag(.hint(.drop(target: target)))
-        self.store(.hint(tag, .drop(target: target, name, digest: digest)))
+    private func drop(_ name: ObjectName, _ digest: RecordDigest?, of target: NodeID, _ host: inout Host) {
+        self.authors[target] = nil
+        self.dropsInFlight += 1
+        let tag = host.diskTag(.hint(.drop(target: target)))
+        host.store(.hint(tag, .drop(target: target, name, digest: digest)))
     }
 
     /// One delivery is over; with the last of a batch the next may begin, at the pace of the backlog.
-    private mutating func deliveryEnded(_ target: NodeID, failed: Bool) {
-        guard let index = self.handoff.index(of: target) else { return }
-        self.handoff[index].inFlight = max(0, self.handoff[index].inFlight - 1)
-        if failed { self.handoff[index].hasFailed = true }
-        guard self.handoff[index].inFlight == 0 else { return }
-        let paced = self.handoff[index].beganAt.advanced(by: self.handoff[index].pace(self.options.pacedHandoff))
-        self.handoff[index].nextAt = max(self.now.instant, paced)
-        if self.handoff[index].isLast {
-            if self.handoff[index].hasFailed {
-                let retry = self.now.instant.advanced(by: self.options.handoff.retryDelay)
-                self.handoff[index].nextAt = max(retry, paced)
+    private func deliveryEnded(_ target: NodeID, failed: Bool, _ host: inout Host) {
+        guard let index = self.index(of: target) else { return }
+        self.targets[index].inFlight = max(0, self.targets[index].inFlight - 1)
+        if failed { self.targets[index].hasFailed = true }
+        guard self.targets[index].inFlight == 0 else { return }
+        let paced = self.targets[index].beganAt.advanced(by: self.targets[index].pace(host.options.pacedHandoff))
+        self.targets[index].nextAt = max(host.now.instant, paced)
+        if self.targets[index].isLast {
+            if self.targets[index].hasFailed {
+                let retry = host.now.instant.advanced(by: host.options.handoff.retryDelay)
+                self.targets[index].nextAt = max(retry, paced)
             }
-            self.handoff[index].cursor = nil
-            self.handoff[index].hasFailed = false
+            self.targets[index].cursor = nil
+            self.targets[index].hasFailed = false
         }
     }
 
     /// Gives up deliveries that were not acknowledged in time; they are tried again.
-    mutating func expireDeliveries() {
-        let now = self.now
-        self.found.removeAll(keepingCapacity: true)
-        self.handoff.deliveries.indices(into: &self.found) { now.instant >= $0.deadline }
-        for index in self.found {
-            self.deliveryEnded(self.handoff.deliveries.remove(index).target, failed: true)
+    func expireDeliveries(_ host: inout Host) {
+        let now = host.now
+        var found: [Int] = []
+        self.deliveries.indices(into: &found) { now.instant >= $0.deadline }
+        for index in found {
+            self.deliveryEnded(self.deliveries.remove(index).target, failed: true, &host)
         }
     }
 
     /// `node` can no longer be reached: nothing is awaited from it.
-    mutating func failDeliveries(to node: NodeID) {
-        self.found.removeAll(keepingCapacity: true)
-        self.handoff.deliveries.indices(into: &self.found) { $0.waiting.contains(node) }
-        for index in self.found {
-            self.deliveryEnded(self.handoff.deliveries.remove(index).target, failed: true)
+    func failDeliveries(to node: NodeID, _ host: inout Host) {
+        var found: [Int] = []
+        self.deliveries.indices(into: &found) { $0.waiting.contains(node) }
+        for index in found {
+            self.deliveryEnded(self.deliveries.remove(index).target, failed: true, &host)
         }
+    }
+
+    // MARK: - Catch-ups
+
+    /// Records that an owner has missed entries of a journal.
+    func scheduleCatchUp(of name: ObjectName, for owner: NodeID, _ host: inout Host) {
+        guard !self.catchUps.enqueue(JournalLag(node: owner, name: name), at: host.now.instant) else { return }
+        self.noteMissedWrite(name, by: owner, &host)
+    }
+
+    /// Records that a put sends a journal. If another put is already sending it, returns that put's tag instead.
+    func beginTransfer(_ lag: JournalLag, put: UInt64, _ host: borrowing Host) -> UInt64? {
+        self.catchUps.retainTransfers { host.isInFlight($0) }
+        return self.catchUps.beginTransfer(lag, put: put)
+    }
+
+    /// A catch-up is a write that changes nothing. The owner reports that it is behind, and then receives what it lacks.
+    private func continueCatchUps(_ host: inout Host) {
+        self.catchUps.retainTransfers { host.isInFlight($0) }
+        if self.catchUps.hasBegun { self.catchUps.retainBegun(host.sequencesOfPuts(from: self.catchUps.client)) }
+        for node in self.catchUps.nodes where host.isReachable(node) || host.isRemoved(node) {
+            guard let (name, id) = self.catchUps.begin(for: node, at: host.now.instant) else { continue }
+            host.writeNothing(to: name, as: id)
+        }
+        self.catchUps.removeEmptyQueues()
+    }
+
+    /// What other nodes lack, for the status report. Each journal that has yet to be sent counts as one hint.
+    func backlogs(_ hints: [HintBacklog], _ host: borrowing Host) -> [StatusReport.Backlog] {
+        let wall = host.now.wall.milliseconds
+        var backlogs = hints.map { stored in
+            StatusReport.Backlog(
+                target: stored.target, count: stored.count, bytes: stored.bytes,
+                ageMilliseconds: wall - min(stored.since.milliseconds, wall))
+        }
+        for (node, count, age) in self.catchUps.backlogs(at: host.now.instant) where !host.isRemoved(node) {
+            let index = backlogs.firstIndex { $0.target == node } ?? backlogs.count
+            if index == backlogs.count { backlogs.append(.init(target: node, count: 0, bytes: 0, ageMilliseconds: 0)) }
+            backlogs[index].count += UInt64(count)
+            backlogs[index].ageMilliseconds = max(
+                backlogs[index].ageMilliseconds, UInt64(clamping: age.wholeMilliseconds))
+        }
+        return backlogs
+    }
+
+    // MARK: - Writes that no hint covers
+
+    /// Notes that `owner` lacks a write, and that no hint will deliver it.
+    private func noteMissedWrite(_ name: ObjectName, by owner: NodeID, _ host: inout Host) {
+        guard host.options.exchange.comparesMissedWrites else { return }
+        let partition = host.ring.partition(of: name.token)
+        let isOwner = host.ring.owners(of: partition).contains(host.me)
+        if !isOwner, self.delegateComparison(of: partition, with: owner, &host) { return }
+        self.missedWrites.note(partition.index, for: owner)
+        self.storeMissedNodes(&host)
+    }
+
+    /// A node that does not own the partition has reported that `owner` lacks a write in it.
+    func onMissedWrite(in partition: Int, by owner: NodeID, _ host: inout Host) {
+        guard partition < host.options.partitionCount, owner != host.me, host.membership.record(of: owner) != nil,
+            host.ring.owners(of: PartitionID(index: partition)).contains(host.me)
+        else { return }
+        self.missedWrites.note(partition, for: owner)
+        self.storeMissedNodes(&host)
+    }
+
+    /// Asks the other owners to compare a partition with `owner`, and returns whether any of them is reachable. A node that is not
+    /// an owner, such as the coordinator of a transaction, has no copy of the write.
+    private func delegateComparison(of partition: PartitionID, with owner: NodeID, _ host: inout Host) -> Bool {
+        let others = host.ring.owners(of: partition).filter { $0 != owner && host.isReachable($0) }
+        for other in others { host.send(other, .repair(.missed(owner: owner, partition: UInt32(partition.index)))) }
+        return !others.isEmpty
+    }
+
+    /// Begins the comparisons that can begin; wanted with every tick.
+    func compareMissedWrites(_ host: inout Host) {
+        for node in self.missedWrites.nodes {
+            if host.isRemoved(node) {
+                self.missedWrites.forget(node)
+            } else if host.isReachable(node), !host.isNoMember {
+                self.beginComparisons(with: node, &host)
+            }
+        }
+        self.storeMissedNodes(&host)
+    }
+
+    private func beginComparisons(with node: NodeID, _ host: inout Host) {
+        while !host.mustYield, let index = self.missedWrites.begin(for: node, at: host.now.instant) {
+            let partition = PartitionID(index: index)
+            let owners = host.ring.owners(of: partition)
+            var isSettled = false
+            if !owners.contains(node) {
+                // While the ring changes, the node may be about to gain the partition.
+                isSettled = host.otherRing == nil
+            } else if !owners.contains(host.me) {
+                isSettled = owners.count == 1 || self.delegateComparison(of: partition, with: node, &host)
+            } else if host.beginExchange(index, with: node, for: .missedWrites) {
+                continue
+            }
+            if isSettled {
+                self.missedWrites.finish(for: node)
+            } else {
+                self.missedWrites.retry(index, for: node, at: host.now.instant)
+            }
+        }
+    }
+
+    /// A comparison for missed writes is over.
+    func onMissedWritesCompared(_ operation: ExchangeOperation, succeeded: Bool, _ host: inout Host) {
+        guard succeeded, !operation.hasLeftOut else {
+            return self.missedWrites.retry(operation.partition, for: operation.peer, at: host.now.instant)
+        }
+        self.missedWrites.finish(for: operation.peer)
+        self.compareMissedWrites(&host)
+    }
+
+    /// Writes to disk which nodes need comparisons after a restart. `CatchUps` exist only in memory, so an unreachable node that
+    /// is owed any counts too.
+    private func storeMissedNodes(_ host: inout Host) {
+        guard host.options.exchange.comparesMissedWrites else { return }
+        var nodes = self.missedWrites.nodes
+        for node in self.catchUps.nodes where !nodes.contains(node) {
+            if !host.isReachable(node) || self.storedMissedNodes.contains(node) { nodes.append(node) }
+        }
+        nodes.sort()
+        guard nodes != self.storedMissedNodes else { return }
+        self.storedMissedNodes = nodes
+        host.store(MissedWrites.document(nodes), as: .missedWrites)
     }
 }

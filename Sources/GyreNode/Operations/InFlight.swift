@@ -67,7 +67,7 @@ extension Node {
         case .forward: self.forwards.index(of: tag) != nil
         case .diskWork: self.diskWork.index(of: tag) != nil
         case .heal: self.healing.heals.index(of: tag) != nil
-        case .delivery: self.handoff.deliveries.index(of: tag) != nil
+        case .delivery: self.handoff.isDelivering(tag)
         case .exchange: self.healing.exchanges.index(of: tag) != nil
         case .served: self.healing.served.index(of: tag) != nil
         case .inspection: self.inspections.index(of: tag) != nil
@@ -158,7 +158,7 @@ extension Node {
         case .get: return self.gets.tags
         case .diskWork: return self.diskWork.tags
         case .heal: return self.healing.heals.tags
-        case .delivery: return self.handoff.deliveries.tags
+        case .delivery: return self.handoff.deliveryTags
         case .exchange:
             // An exchange with another region compares only names.
             var local: [Int] = []
@@ -203,7 +203,7 @@ extension Node {
         switch kind {
         case .put: return self.puts.contains { $0.generation < generation }
         case .get: return self.gets.contains { $0.generation < generation }
-        case .delivery: return self.handoff.deliveries.contains { $0.generation < generation }
+        case .delivery: return self.handoff.usesRing(before: generation)
         // A read within a transaction is covered by its transaction.
         case .lock:
             return self.locks.contains { $0.generation < generation && !$0.owners.isEmpty && $0.transaction == nil }
@@ -275,7 +275,7 @@ extension Node {
             case .forward: self.expireForwards()
             case .lock: self.expireLocks()
             case .heal: self.expireHeals()
-            case .delivery: self.expireDeliveries()
+            case .delivery: self.handoff.expireDeliveries(&self)
             case .exchange: self.expireExchanges()
             case .explain: self.expireExplains()
             case .list: self.expireLists()
@@ -301,7 +301,7 @@ extension Node {
             case .lock: self.failLocks(at: node)
             case .forward: self.failForwards(to: node)
             case .heal: self.failHeals(at: node)
-            case .delivery: self.failDeliveries(to: node)
+            case .delivery: self.handoff.failDeliveries(to: node, &self)
             case .exchange: self.failExchanges(with: node)
             case .explain: self.failExplains(at: node)
             // A feed notices the loss at the next tick, and a fetch is retried at its deadline.

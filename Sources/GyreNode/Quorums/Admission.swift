@@ -159,10 +159,7 @@ extension Node {
 
     /// Whether this node does nothing for clients: it does not know the ring yet, or is on its way out and gets no more answers.
     var isNoMember: Bool {
-        mutating get {
-            self.draining || self.ring.members.isEmpty || !self.isFormed
-                || self.isBanned || self.ringChange.isClosed
-        }
+        self.draining || self.ring.members.isEmpty || !self.isFormed || self.isBanned || self.ringChange.isClosed
     }
 
     /// Why `request` cannot be admitted at all, if so.

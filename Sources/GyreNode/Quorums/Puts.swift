@@ -82,7 +82,7 @@ extension Node {
         if case .delete(let delete) = write, delete.seen == .blind || !self.mergesByRules(in: delete.name.bucket) {
             return .delete(seen: delete.seen, now: self.now.wall)
         }
-        let fallbackAuthor = target.map { self.fallbackAuthor(for: $0) }
+        let fallbackAuthor = target.map { self.handoff.fallbackAuthor(for: $0, &self) }
         guard let dot = target == nil ? self.issueDot() : self.dots.issue(as: fallbackAuthor) else { return nil }
         let mayDelegate = target == nil && self.mayDelegate(write, admission)
         return self.update(for: write.asPut, dot, proposal: admission.proposal, mayDelegate: mayDelegate)
@@ -141,7 +141,8 @@ extension Node {
                 self.authors.written.insert(self.puts[index].name.token)
                 self.noteLength(of: context, token: self.puts[index].name.token)
             } else {
-                self.noteHint(for: self.puts[index].replicas.owners.node(at: self.puts[index].ownPlace))
+                self.handoff.onHintStored(
+                    for: self.puts[index].replicas.owners.node(at: self.puts[index].ownPlace), &self)
             }
             self.puts[index].stored = (record, context)
             self.puts[index].ownDisk = self.now.instant.since(self.puts[index].started)
@@ -254,7 +255,7 @@ extension Node {
         guard let stored = self.puts[index].stored else { return }
         let owner = self.puts[index].replicas.owners.node(at: place)
         guard owner != self.me else { return }
-        self.noteMissed(stored.record, of: self.puts[index].name, by: owner)
+        self.handoff.noteMissed(stored.record, of: self.puts[index].name, by: owner, &self)
     }
 
     private mutating func onOwnRefusal(_ index: Int, _ refusal: StorageRefusal) {
@@ -299,7 +300,7 @@ extension Node {
     mutating func onReplicated(from node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome) {
         guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node) else {
             if let lock = self.locks.index(of: tag) { return self.onConfirmed(lock, by: node, outcome) }
-            return self.onHintDelivered(to: node, tag, outcome)
+            return self.handoff.onDelivered(to: node, tag, outcome, &self)
         }
         guard self.puts[index].stored != nil else {
             // Nothing counts before the own disk. An owner that has refused is asked again then.

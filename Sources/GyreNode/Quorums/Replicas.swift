@@ -58,7 +58,7 @@ extension Node {
         }
         let answer = self.replicateOutcome(outcome, name)
         if node == self.me {
-            self.onHintDelivered(to: node, tag, answer)
+            self.handoff.onDelivered(to: node, tag, answer, &self)
         } else if tag != 0 {
             self.send(node, .replicated(tag: tag, answer))
         }
@@ -173,7 +173,7 @@ extension Node {
             counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
         }
         counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
-        counters += self.timeCounters + self.healing.missedWrites.counters
+        counters += self.timeCounters + self.handoff.statusCounters
         if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
         if figures.isDamaged { counters.append(StatusReport.Counter(name: StatusReport.storeDamaged, value: 1)) }
         let quorumNodes = max(self.quorum.reads, self.quorum.writes)
@@ -192,7 +192,7 @@ extension Node {
             me: self.me, cluster: self.options.cluster, members: members,
             partitionCount: UInt32(self.options.partitionCount), replicas: UInt8(self.quorum.replicas),
             ringEpoch: self.ringEpoch, ringHash: self.ring.hash, keys: figures.keys, diskBytes: figures.diskBytes,
-            hints: self.backlogs(figures.hints), counters: counters)
+            hints: self.handoff.backlogs(figures.hints, self), counters: counters)
     }
 }
 

@@ -138,8 +138,7 @@ extension Node {
 
     /// Whether another owner has missed a write that this node has yet to make up for.
     private var hasUndeliveredCopies: Bool {
-        !self.handoff.targets.isEmpty || !self.catchUps.owed.isEmpty || !self.catchUps.begun.isEmpty
-            || !self.healing.missedWrites.nodes.isEmpty
+        self.handoff.hasUndeliveredWrites
     }
 
     // MARK: - Homes

@@ -88,7 +88,7 @@ extension Node {
         let now = self.now.instant
         remote.comparison.listingsLeft = 3
         if self.changeLog.isOn, remote.note.epoch != self.changeLog.extent.epoch { self.skipLog(for: remote) }
-        if state.comparesAfterHints, self.handoff.targets.isEmpty {
+        if state.comparesAfterHints, !self.handoff.hasHints {
             state.comparesAfterHints = false
             self.noteLoss()
         }
@@ -96,7 +96,7 @@ extension Node {
         if epoch != remote.comparison.epoch {
             remote.comparison.epoch = epoch
             remote.comparison.epochChangedAt = now
-            if !self.handoff.targets.isEmpty { state.comparesAfterHints = true }
+            if self.handoff.hasHints { state.comparesAfterHints = true }
         }
         if let pass = remote.comparison.pass, remote.comparison.rest.isEmpty, remote.comparison.active == 0,
             pass.ticket.openShipments == 0

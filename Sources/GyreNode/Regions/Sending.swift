@@ -83,7 +83,7 @@ extension Node {
             if !shipment.isMarkReported { shipment.after = remote.outbox.journalMark(of: token) }
             return self.read(shipment, for: remote)
         }
-        guard self.handoff.index(of: holder) == nil else {
+        guard !self.handoff.hasHints(for: holder) else {
             return self.postpone(shipment, for: remote, by: .milliseconds(250))
         }
         guard self.ring.owners(of: self.ring.partition(of: token)).contains(holder) else {

@@ -274,7 +274,7 @@ extension Node {
         let state = self.ringChange.state
         guard self.membership.me.state == .leaving, state.version > 0, state.next == nil,
             self.ringChange.staged == state, !self.baseOwners.contains(where: { $0.node == self.me }),
-            self.hasHandedOver, self.handoff.targets.isEmpty, self.hasServedReaders
+            self.hasHandedOver, !self.handoff.hasHints, self.hasServedReaders
         else { return }
         self.ringChange.isEmptied = true
         guard !self.ringChange.waitsForClients else { return }

@@ -72,7 +72,7 @@ extension Node {
         let leaf = self.leaf(of: name.token)
         inspection.leaf = self.trees.forest.tree(of: leaf.partition)?.leaf(leaf.leaf)
         let owners = self.ring.members.isEmpty ? [] : self.ring.owners(of: self.ring.partition(of: name.token))
-        let targets = owners.filter { $0 != self.me && self.handoff.index(of: $0) != nil }
+        let targets = owners.filter { $0 != self.me && self.handoff.hasHints(for: $0) }
         let work = self.inspections.insert(
             InspectOperation(from: node, tag: tag, name: name, pending: 1 + targets.count, inspection: inspection))
         let read = self.diskTag(.inspect(work, target: nil))

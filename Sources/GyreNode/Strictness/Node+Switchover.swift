@@ -115,7 +115,7 @@ extension Node {
             round.earlierOperations = round.earlierOperations.filter { self.isInFlight($0) }
             guard round.earlierOperations.isEmpty else { break }
             // A hint may reach its owner after that owner has looked for keys.
-            round.mayHaveKeys = !self.handoff.targets.isEmpty
+            round.mayHaveKeys = self.handoff.hasHints
             round.stage = .settled
         case .settled:
             guard self.isReadyForSwitchRepair else { break }
@@ -139,7 +139,7 @@ extension Node {
     /// Whether this node holds nothing that belongs to other nodes, and its own partitions can be compared.
     private var isReadyForSwitchRepair: Bool {
         mutating get {
-            self.handoff.targets.isEmpty && self.ringChange.handovers.isEmpty && !self.healing.mustRebuild
+            !self.handoff.hasHints && self.ringChange.handovers.isEmpty && !self.healing.mustRebuild
                 && self.trees.isReady
         }
     }

@@ -19,7 +19,7 @@ enum DiskWork {
     /// Merging what a read found to be newer elsewhere.
     case readRepair(ObjectName)
     /// Reading what an owner lacks of a journal.
-    indirect case catchUp(CatchUps.Lag, put: UInt64, after: JournalMark?)
+    indirect case catchUp(JournalLag, put: UInt64, after: JournalMark?)
     /// Replacing a corrupt record.
     case heal(ObjectName)
     /// Leasing dots.
@@ -37,6 +37,7 @@ enum DiskWork {
     /// A page of objects for the coordinator of a listing; behind `rest` there are leaves that this look left out.
     case list(from: NodeID, tag: UInt64, ListQuestion, countMax: Int, rest: ListPosition?)
     case hint(HintWork)
+    case fallback(FallbackWork)
     case exchange(ExchangeWork)
     case served(ServedWork)
     case trees(TreeWork)
@@ -51,18 +52,20 @@ enum DiskWork {
     indirect case cut(CutWork)
 }
 
-/// Hints.
+/// The storage requests of `HintedHandoff`.
 enum HintWork {
-    /// Keeping one about a write that an owner missed and this node coordinated.
-    case own(target: NodeID, ObjectName)
-    /// Keeping one for another coordinator.
-    case kept(from: NodeID, tag: UInt64, target: NodeID, bytes: Int)
-    /// Reading one for another coordinator.
-    case fetch(from: NodeID, tag: UInt64)
-    /// Listing those of a node that can take them.
+    /// Storing a hint for a write that this node coordinated.
+    case store(target: NodeID, ObjectName)
+    /// Listing the hints of a target that can receive them.
     case list(target: NodeID)
-    /// Dropping one that was delivered.
+    /// Dropping a hint that was delivered.
     case drop(target: NodeID)
+}
+
+/// Storing or reading a hint for another coordinator.
+enum FallbackWork {
+    case store(from: NodeID, tag: UInt64, target: NodeID, bytes: Int)
+    case fetch(from: NodeID, tag: UInt64)
 }
 
 /// Comparisons that this node leads, by the tag of the exchange.
@@ -168,7 +171,8 @@ extension Node {
         case .inspect(let work, let target): self.onInspectRead(work, target: target, outcome)
         case .list(let node, let tag, let question, let countMax, let rest):
             self.onListedOwn(question, for: node, tag, countMax: countMax, rest: rest, outcome)
-        case .hint(let work): self.onHintWork(work, outcome)
+        case .hint(let work): self.handoff.onDiskReply(work, outcome, &self)
+        case .fallback(let work): self.onFallbackWork(work, outcome)
         case .exchange(let work): self.onExchangeWork(work, outcome)
         case .served(let work): self.onServedWork(work, outcome)
         case .trees(let work): self.onTreeWork(work, outcome)

@@ -177,8 +177,8 @@ extension Node {
                 if node == self.me {
                     self.repair(key.name, at: node, with: record)
                 } else {
-                    if !Self.needsCatchUp(record) { self.probe(node, with: record, of: key.name) }
-                    self.noteMissed(record, of: key.name, by: node)
+                    if !CatchUps.replacesHint(for: record) { self.probe(node, with: record, of: key.name) }
+                    self.handoff.noteMissed(record, of: key.name, by: node, &self)
                 }
             }
         }

@@ -1,0 +1,58 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// Sends an owner the part of a journal that it lacks, within the put that found the gap.
+extension Node {
+    /// An owner cannot use the tail of a put: it gets all that it lacks from this node's disk, as part of the same put.
+    mutating func onBehind(_ node: NodeID, _ tag: UInt64, _ mark: JournalMark) {
+        if let lock = self.locks.index(of: tag) { return self.onConfirmed(lock, by: node, .overloaded) }
+        guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node),
+            self.puts[index].machine.waiting.contains(place), let stored = self.puts[index].stored
+        else { return }
+        let lag = JournalLag(node: node, name: self.puts[index].name)
+        if let earlierPut = self.handoff.beginTransfer(lag, put: tag, self) {
+            // Writes go on meanwhile, and each would send it all once more.
+            if earlierPut != tag { self.onReplicated(from: node, tag, .overloaded) }
+            return
+        }
+        let isSame = Siblings(journal: stored.record)?.versions.first?.journal?.name == mark.name
+        self.readForCatchUp(lag, tag, after: isSame ? mark : nil)
+    }
+
+    private mutating func readForCatchUp(_ lag: JournalLag, _ tag: UInt64, after mark: JournalMark?) {
+        let work = self.diskTag(.catchUp(lag, put: tag, after: mark))
+        self.store(.read(work, lag.name, ReadOptions(headOnly: false, journal: mark).depth))
+    }
+
+    /// The disk has what an owner lacks. The record may be a later one than that of the put, which it covers then.
+    mutating func onCatchUpRead(_ lag: JournalLag, _ tag: UInt64, after mark: JournalMark?, _ outcome: StorageOutcome) {
+        guard case .record(let record) = self.fetchOutcome(outcome, lag.name) else {
+            return self.onReplicated(from: lag.node, tag, .corrupt)
+        }
+        guard ReadOptions(headOnly: false, journal: mark).isMet(by: record) else {
+            return self.readForCatchUp(lag, tag, after: nil)
+        }
+        let need = self.puts.index(of: tag).map { self.puts[$0].request.diskNeed } ?? .addition
+        var role = RecordRole.copy
+        var ballot = self.puts.index(of: tag).flatMap { self.puts[$0].ballot }
+        if let index = self.puts.index(of: tag), Siblings.largeJournal(in: record) != nil {
+            // The put stays open during the transfer, so that later writes do not start another one.
+            let deadline = self.now.instant.advanced(by: .transfer(ofBytes: record.readableBytes))
+            self.puts[index].deadline = max(self.puts[index].deadline, deadline)
+            self.puts[index].resendAt = .distantFuture
+            // Once the client has its answer, the acknowledgment counts for nothing, and a later record serves as well.
+            if self.puts[index].machine.isAnswered { ballot = nil }
+        }
+        if let ballot {
+            // A later ballot may have dropped the put, so its acceptance proves nothing.
+            guard self.clusterID.map({ Siblings.ballot(of: $0, in: record) }) == ballot else {
+                return self.onReplicated(from: lag.node, tag, .overwritten)
+            }
+            role = .proposal
+        }
+        self.send(lag.node, .replicate(tag: tag, name: lag.name, record: record, need: need, role: role))
+    }
+}
