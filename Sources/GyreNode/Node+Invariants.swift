@@ -12,7 +12,7 @@ extension Node {
             try self.checkBallotInvariants()
             try self.checkTransactionInvariants()
             try self.checkRegionInvariants()
-            try self.checkCutInvariants()
+            try self.cuts.checkInvariants()
             try self.handoff.checkInvariants()
             return nil
         } catch {

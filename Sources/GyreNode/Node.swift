@@ -72,7 +72,7 @@ package struct Node: ~Copyable {
     var trees: TreeState
     var usage: UsageState
     var healing: Healing
-    var cuts: CutState
+    let cuts: BackupCuts<Node>
     let regions: RegionState
     var changeLog: ChangeLogState
     /// Requests to the change feed that wait for members.
@@ -168,7 +168,7 @@ package struct Node: ~Copyable {
         self.trees = TreeState(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.usage = UsageState(shape: shape)
         self.authors = AuthorState(seed: authorSeed ^ ownLife)
-        self.cuts = CutState(life: ownLife)
+        self.cuts = BackupCuts(life: ownLife)
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
         self.transactions = TransactionState(life: ownLife, at: now.instant)
@@ -248,11 +248,7 @@ package struct Node: ~Copyable {
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
         case .link(let input): self.onLink(input, random: &random)
         case .storage(let reply):
-            if self.cuts.hold != nil, reply.outcome.waitsForCut {
-                self.cuts.heldReplies.append(reply)
-            } else {
-                self.onStorage(reply)
-            }
+            if !self.cuts.deferIfHolding(reply) { self.onStorage(reply) }
         case .staged(let reply): self.onStaged(reply)
         case .room(let room):
             self.disk.room = room
@@ -276,7 +272,7 @@ package struct Node: ~Copyable {
         case .drain:
             guard !self.draining else { return }
             self.draining = true
-            self.closeViews { _ in true }
+            self.cuts.closeAllViews(&self)
             self.writeLog()
             self.answerEarly()
             self.continueAccess()
@@ -347,7 +343,7 @@ package struct Node: ~Copyable {
         case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
         case .lock(let message): self.onLockMessage(from: node, message)
         case .transaction(let id, let message): self.onTransaction(from: node, id, message)
-        case .cut(let attempt, let message): self.onCut(from: node, attempt, message)
+        case .cut(let attempt, let message): self.cuts.onMessage(from: node, attempt, message, &self)
         case .clocks(let wall, let hybrid, let others):
             self.onClocks(of: node, wall: wall, hybrid: hybrid, others: others)
         case .clockProbe(let tag, let probe): self.onClockProbe(from: node, tag, probe)
@@ -397,7 +393,7 @@ package struct Node: ~Copyable {
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
         self.continueStartup()
-        self.continueCuts()
+        self.cuts.onTick(&self)
         self.answerStatusWithoutDisk()
         self.expireOperations()
         if !self.traces.isEmpty { self.traces.retain(self.traces.tags.filter { self.keepsTrace($0) }) }

@@ -1,146 +1,420 @@
 import GyreBase
 import GyreMembership
+import GyreMerkle
 import GyreMessages
 import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Consistent cuts for backups: the inputs, and the coordinator's side (docs/internals/backups.md).
-extension Node {
-    private static let probeRepeatInterval = TimeSpan.milliseconds(100)
+/// What backup cuts need from their node.
+protocol CutHost: NodeContext, ~Copyable {
+    /// Whether the node is a member with a complete store and a responsive disk.
+    var canTakeCut: Bool { get }
+    /// Identifies the ring; nil while it is changing.
+    var stableRing: CutMessage.RingStamp? { get }
+    var disk: DiskSpace { get }
+    var merkleShape: MerkleShape { get }
+    /// A copy of the Merkle trees without those that may be wrong.
+    var reliableForest: MerkleForest { get }
+
+    /// The fewest nodes that acknowledge a write of any bucket, unless a request asks for fewer.
+    mutating func leastWrites() -> UInt8
+    mutating func noteBackupActivity()
+    mutating func beginHeal(_ name: ObjectName)
+}
+
+/// Takes consistent cuts for backups, as their coordinator and as a member (docs/internals/backups.md).
+///
+/// Each member holds back its disk's replies to writes and opens a view of its store. If all members were holding at
+/// one moment, their views together show the cluster at that moment.
+final class BackupCuts<Host: CutHost & ~Copyable> {
+    private var attempts: [CutAttempt] = []
+    private var views: [CutView] = []
+    private var hold: ReplyHold?
+    /// The replies that wait for the end of the hold, in their original order. `NodeOptions.inFlightMax` limits them.
+    private var heldReplies: [StorageReply] = []
+    private var inbox: [OwnCutMessage] = []
+    private var readsInFlight = 0
+    private var lastNumber: UInt64
+    /// Whether the node must call `finishWork` at the end of the step.
+    private(set) var hasWork = false
+
+    init(life: UInt64) { self.lastNumber = life }
+
+    var openViewCount: Int { self.views.count }
+    var isHolding: Bool { self.hold != nil }
+
+    /// Takes over a reply of the disk if it has to wait for the end of a hold.
+    @inline(__always)
+    func deferIfHolding(_ reply: StorageReply) -> Bool {
+        guard self.hold != nil, reply.outcome.waitsForCut else { return false }
+        self.heldReplies.append(reply)
+        return true
+    }
+
+    private func nextNumber() -> UInt64 {
+        self.lastNumber &+= 1
+        return self.lastNumber
+    }
+
+    // MARK: - Inputs
 
     /// A backup asks.
-    mutating func onCutRequest(_ request: CutRequest, _ target: ReplyTarget) {
+    func onRequest(_ request: CutRequest, _ target: ReplyTarget, _ host: inout Host) {
         switch request {
-        case .take(let limit, let excluded): self.beginCut(limitMilliseconds: limit, excluded: excluded, target)
-        case .view(let number, let question): self.onViewQuestion(question, view: number, target)
+        case .take(let limit, let excluded): self.beginCut(limitMilliseconds: limit, excluded: excluded, target, &host)
+        case .view(let number, let question): self.onViewQuestion(question, view: number, target, &host)
         }
     }
 
     /// A node says something about an attempt. It may be this node.
-    mutating func onCut(from node: NodeID, _ attempt: UInt64, _ message: CutMessage) {
+    func onMessage(from node: NodeID, _ attempt: UInt64, _ message: CutMessage, _ host: inout Host) {
         switch message {
         case .probe(let ring):
-            let answer = self.refusalOfCut(in: ring).map { CutMessage.refused($0) } ?? .ready
-            self.sendCut(answer, attempt, to: node)
-        case .hold(let ring, let limit): self.beginHold(for: node, attempt, in: ring, limitMilliseconds: limit)
-        case .release(let view): self.onRelease(of: view, from: node, attempt)
-        case .cancel: self.closeViews { $0.coordinator == node && $0.attempt == attempt }
+            let answer = self.refusalOfCut(in: ring, &host).map { CutMessage.refused($0) } ?? .ready
+            self.sendCut(answer, attempt, to: node, &host)
+        case .hold(let ring, let limit): self.beginHold(for: node, attempt, in: ring, limitMilliseconds: limit, &host)
+        case .release(let view): self.onRelease(of: view, from: node, attempt, &host)
+        case .cancel: self.closeViews(&host) { $0.coordinator == node && $0.attempt == attempt }
         case .ready, .holding, .refused, .released:
-            guard let index = self.cuts.attempts.firstIndex(where: { $0.number == attempt }) else { return }
-            self.cuts.attempts[index].take(message, from: node)
-            self.advanceCut(at: index)
+            guard let index = self.attempts.firstIndex(where: { $0.number == attempt }) else { return }
+            self.attempts[index].take(message, from: node)
+            self.advanceCut(at: index, &host)
         }
     }
 
     /// Called with every tick.
-    mutating func continueCuts() {
-        for index in self.cuts.attempts.indices.reversed() { self.advanceCut(at: index) }
-        if !self.cuts.views.isEmpty { self.expireViews() }
+    func onTick(_ host: inout Host) {
+        for index in self.attempts.indices.reversed() { self.advanceCut(at: index, &host) }
+        if !self.views.isEmpty { self.expireViews(&host) }
     }
 
-    /// Processes the node's messages to itself, and then the replies that are no longer held.
-    mutating func finishCutWork() {
-        while !self.cuts.inbox.isEmpty {
-            let own = self.cuts.inbox.removeFirst()
-            self.onCut(from: self.me, own.attempt, own.message)
+    /// Processes the node's messages to itself. Returns the replies that are no longer held back, in their original order.
+    func finishWork(_ host: inout Host) -> [StorageReply] {
+        while !self.inbox.isEmpty {
+            let entry = self.inbox.removeFirst()
+            self.onMessage(from: host.me, entry.attempt, entry.message, &host)
         }
-        self.cuts.hasWork = false
-        guard self.cuts.hold == nil else { return }
-        let replies = self.cuts.heldReplies
-        self.cuts.heldReplies = []
-        for reply in replies {
-            self.onStorage(reply)
-            // Each reply would have been a step of its own.
-            self.finishStep()
-        }
+        self.hasWork = false
+        guard self.hold == nil else { return [] }
+        defer { self.heldReplies = [] }
+        return self.heldReplies
     }
 
-    mutating func sendCut(_ message: CutMessage, _ attempt: UInt64, to node: NodeID) {
-        guard node == self.me else { return self.send(node, .cut(attempt: attempt, message)) }
-        self.cuts.inbox.append(OwnCutMessage(attempt: attempt, message: message))
-        self.cuts.hasWork = true
-    }
+    /// Closes all views, because the node is shutting down.
+    func closeAllViews(_ host: inout Host) { self.closeViews(&host) { _ in true } }
 
-    /// Identifies the ring; nil while it is changing.
-    var stableRing: CutMessage.RingStamp? {
-        let state = self.ringChange.state
-        guard state.version > 0, state.next == nil, self.ringChange.staged == state else { return nil }
-        return CutMessage.RingStamp(version: state.version, hash: self.ring.hash)
+    private func sendCut(_ message: CutMessage, _ attempt: UInt64, to node: NodeID, _ host: inout Host) {
+        guard node == host.me else { return host.send(node, .cut(attempt: attempt, message)) }
+        self.inbox.append(OwnCutMessage(attempt: attempt, message: message))
+        self.hasWork = true
     }
 
     // MARK: - Coordinating
 
-    private mutating func beginCut(limitMilliseconds: UInt32, excluded: [NodeID], _ target: ReplyTarget) {
-        guard !self.isNoMember else { return self.answer(target, .failed(.notMember)) }
-        if let old = self.membership.members.first(where: { $0.state != .removed && $0.format < .backupCuts }) {
+    private func beginCut(limitMilliseconds: UInt32, excluded: [NodeID], _ target: ReplyTarget, _ host: inout Host) {
+        guard !host.isNoMember else { return host.answer(target, .failed(.notMember)) }
+        if let old = host.membership.members.first(where: { $0.state != .removed && $0.format < .backupCuts }) {
             let reason = "node \(old.name) runs a version of Gyre that cannot take part in a consistent backup"
-            return self.answer(target, .failed(.badRequest(reason)))
+            return host.answer(target, .failed(.badRequest(reason)))
         }
-        guard let ring = self.stableRing else { return self.answer(target, .cut(.report(CutReport(.ringChanging)))) }
-        guard self.cuts.attempts.count < CutAttempt.countMax else {
-            return self.answer(target, .cut(.report(CutReport(.busy))))
+        guard let ring = host.stableRing else { return host.answer(target, .cut(.report(CutReport(.ringChanging)))) }
+        guard self.attempts.count < CutAttempt.countMax else {
+            return host.answer(target, .cut(.report(CutReport(.busy))))
         }
         // A node that has left the ring may still have hints and the records of transactions.
-        let leaving = self.membership.members.filter { $0.state == .leaving }.map(\.node)
-        let all = Set(self.ring.members.map(\.node) + leaving).sorted()
-        let absent = all.filter { excluded.contains($0) || self.isKnownToBeDown($0) }
+        let leaving = host.membership.members.filter { $0.state == .leaving }.map(\.node)
+        let all = Set(host.ring.members.map(\.node) + leaving).sorted()
+        let absent = all.filter { excluded.contains($0) || self.isKnownToBeDown($0, host) }
         let attempt = CutAttempt(
-            number: self.cuts.nextNumber(), target: target, ring: ring,
+            number: self.nextNumber(), target: target, ring: ring,
             limitMilliseconds: min(limitMilliseconds, CutReport.limitMilliseconds.upperBound),
-            members: all.filter { !absent.contains($0) }, absent: absent, at: self.now.instant)
-        self.cuts.attempts.append(attempt)
-        self.advanceCut(at: self.cuts.attempts.count - 1)
+            members: all.filter { !absent.contains($0) }, absent: absent, at: host.now.instant)
+        self.attempts.append(attempt)
+        self.advanceCut(at: self.attempts.count - 1, &host)
     }
 
-    private func isKnownToBeDown(_ node: NodeID) -> Bool {
-        guard let record = self.membership.record(of: node), !self.isReachable(node) else { return false }
+    private func isKnownToBeDown(_ node: NodeID, _ host: borrowing Host) -> Bool {
+        guard let record = host.membership.record(of: node), !host.isReachable(node) else { return false }
         return record.state == .removed || record.liveness == .dead
     }
 
     /// Begins the next phase of an attempt for as long as its current phase is over.
-    private mutating func advanceCut(at index: Int) {
-        var attempt = self.cuts.attempts[index]
-        while attempt.isPhaseOver(at: self.now.instant) {
+    private func advanceCut(at index: Int, _ host: inout Host) {
+        var attempt = self.attempts[index]
+        while attempt.isPhaseOver(at: host.now.instant) {
             switch attempt.phase {
             case .probing where !attempt.hasFailed:
-                attempt.beginHolding(at: self.now.instant)
+                attempt.beginHolding(at: host.now.instant)
                 let hold = CutMessage.hold(attempt.ring, limitMilliseconds: attempt.limitMilliseconds)
-                for node in attempt.members { self.sendCut(hold, attempt.number, to: node) }
+                for node in attempt.members { self.sendCut(hold, attempt.number, to: node, &host) }
             case .holding:
                 let late = attempt.waiting
-                attempt.beginReleasing(at: self.now)
-                for node in late { self.sendCut(.cancel, attempt.number, to: node) }
+                attempt.beginReleasing(at: host.now)
+                for node in late { self.sendCut(.cancel, attempt.number, to: node, &host) }
                 for view in attempt.report.views {
-                    self.sendCut(.release(view: view.number), attempt.number, to: view.node)
+                    self.sendCut(.release(view: view.number), attempt.number, to: view.node, &host)
                 }
             case .probing, .releasing:
-                self.cuts.attempts.remove(at: index)
-                return self.endCut(attempt)
+                self.attempts.remove(at: index)
+                return self.endCut(attempt, &host)
             }
         }
-        if attempt.phase == .probing, self.now.instant >= attempt.probesAt {
-            attempt.probesAt = self.now.instant.advanced(by: Self.probeRepeatInterval)
-            for node in attempt.waiting where self.isReachable(node) {
-                self.sendCut(.probe(attempt.ring), attempt.number, to: node)
+        if attempt.phase == .probing, host.now.instant >= attempt.probesAt {
+            attempt.probesAt = host.now.instant.advanced(by: CutAttempt.probeInterval)
+            for node in attempt.waiting where host.isReachable(node) {
+                self.sendCut(.probe(attempt.ring), attempt.number, to: node, &host)
             }
         }
-        self.cuts.attempts[index] = attempt
+        self.attempts[index] = attempt
     }
 
-    private mutating func endCut(_ attempt: CutAttempt) {
+    private func endCut(_ attempt: CutAttempt, _ host: inout Host) {
         var attempt = attempt
         attempt.end()
         var report = attempt.report
-        if !attempt.hasFailed, self.stableRing != attempt.ring { report = CutReport(.ringChanging) }
+        if !attempt.hasFailed, host.stableRing != attempt.ring { report = CutReport(.ringChanging) }
         if report.outcome == .taken {
-            report.owners = (0..<self.options.partitionCount).map {
-                Array(self.ring.owners(of: PartitionID(index: $0)))
+            report.owners = (0..<host.options.partitionCount).map {
+                Array(host.ring.owners(of: PartitionID(index: $0)))
             }
         } else if attempt.phase == .releasing {
             report.pauseMicroseconds = attempt.report.pauseMicroseconds
-            for node in attempt.members { self.sendCut(.cancel, attempt.number, to: node) }
+            for node in attempt.members { self.sendCut(.cancel, attempt.number, to: node, &host) }
         }
-        self.answer(attempt.target, .cut(.report(report)))
+        host.answer(attempt.target, .cut(.report(report)))
+    }
+
+    // MARK: - Holding back replies, as a member
+
+    /// Why this node cannot take part in a cut now; nil if it can.
+    private func refusalOfCut(in ring: CutMessage.RingStamp, _ host: inout Host) -> CutMessage.Refusal? {
+        if !host.canTakeCut { return .unavailable }
+        if host.stableRing != ring { return .ringChanging }
+        // Overlapping holds could pause writes indefinitely.
+        if self.hold != nil || self.views.count >= CutView.countMax { return .busy }
+        return nil
+    }
+
+    private func beginHold(
+        for coordinator: NodeID, _ attempt: UInt64, in ring: CutMessage.RingStamp, limitMilliseconds: UInt32,
+        _ host: inout Host
+    ) {
+        guard !self.views.contains(where: { $0.coordinator == coordinator && $0.attempt == attempt }) else {
+            return
+        }
+        if let refusal = self.refusalOfCut(in: ring, &host) {
+            return self.sendCut(.refused(refusal), attempt, to: coordinator, &host)
+        }
+        let now = host.now.instant
+        let number = self.nextNumber()
+        let limit = TimeSpan.milliseconds(Int64(min(limitMilliseconds, CutReport.limitMilliseconds.upperBound)))
+        // The node resumes at a tick, which must come before the limit.
+        let margin = min(host.options.tickInterval, limit / 5)
+        self.hold = ReplyHold(view: number, began: now, resumesAt: now.advanced(by: limit + -margin))
+        self.views.append(
+            CutView(
+                number: number, coordinator: coordinator, attempt: attempt, forest: host.reliableForest,
+                disk: host.disk, closesAt: now.advanced(by: CutView.unclaimedMax)))
+        let tag = host.diskTag(.cut(.open(view: number)))
+        host.store(.view(tag, number, .open))
+    }
+
+    /// The disk has answered about a view.
+    func onDiskReply(_ work: CutWork, _ outcome: StorageOutcome, _ host: inout Host) {
+        var result = ViewOutcome.closed
+        if case .viewed(let viewed) = outcome { result = viewed }
+        switch work {
+        case .open(let number): self.onViewOpened(number, result, &host)
+        case .read(let number, let question, let target): self.onViewRead(question, view: number, target, result, &host)
+        }
+    }
+
+    private func onViewOpened(_ number: UInt64, _ outcome: ViewOutcome, _ host: inout Host) {
+        // The node has closed the view in the meantime, but the disk may have received the two requests in either order.
+        guard let view = self.views.first(where: { $0.number == number }) else {
+            return self.closeStored(number, &host)
+        }
+        guard case .open = outcome else {
+            self.closeViews(&host) { $0.number == number }
+            return self.sendCut(.refused(.unavailable), view.attempt, to: view.coordinator, &host)
+        }
+        let leastWrites = host.leastWrites()
+        self.sendCut(.holding(view: number, leastWrites: leastWrites), view.attempt, to: view.coordinator, &host)
+    }
+
+    private func onRelease(of number: UInt64, from coordinator: NodeID, _ attempt: UInt64, _ host: inout Host) {
+        guard let index = self.views.firstIndex(where: { $0.number == number }) else {
+            return self.sendCut(
+                .released(view: number, wasHolding: false, pauseMicroseconds: 0), attempt, to: coordinator, &host)
+        }
+        if self.hold?.view == number {
+            self.views[index].isConfirmed = true
+            self.endHold(&host)
+        }
+        let view = self.views[index]
+        let pause = UInt64(clamping: view.pause.nanoseconds / 1_000)
+        self.sendCut(
+            .released(view: number, wasHolding: view.isConfirmed, pauseMicroseconds: pause), attempt, to: coordinator,
+            &host)
+    }
+
+    /// Resumes. The held replies are processed at the end of the step.
+    private func endHold(_ host: inout Host) {
+        guard let hold = self.hold else { return }
+        self.hold = nil
+        self.hasWork = true
+        if let index = self.views.firstIndex(where: { $0.number == hold.view }) {
+            self.views[index].pause = host.now.instant.since(hold.began)
+        }
+    }
+
+    /// Ends a hold whose coordinator is silent, and closes the views that are idle or cost too much disk space.
+    private func expireViews(_ host: inout Host) {
+        let now = host.now.instant
+        if let hold = self.hold, now >= hold.resumesAt { self.endHold(&host) }
+        let room = host.disk.room
+        self.closeViews(&host) { view in now >= view.closesAt || room.map { view.takesTooMuchSpace(on: $0) } ?? false }
+    }
+
+    private func closeViews(_ host: inout Host, where shouldClose: (CutView) -> Bool) {
+        for view in self.views where shouldClose(view) {
+            if self.hold?.view == view.number { self.endHold(&host) }
+            self.closeStored(view.number, &host)
+        }
+        self.views.removeAll(where: shouldClose)
+    }
+
+    private func closeStored(_ number: UInt64, _ host: inout Host) {
+        let tag = host.diskTag(.note)
+        host.store(.view(tag, number, .close))
+    }
+
+    func checkInvariants() throws(InvariantViolation) {
+        let holdsForView = self.views.contains { $0.number == self.hold?.view && !$0.isConfirmed }
+        try require(self.hold == nil || holdsForView, "replies are held without a view")
+        try require(self.hold != nil || self.heldReplies.isEmpty, "replies are still held after a cut")
+        try require(self.inbox.isEmpty, "a message about a cut was not processed")
+    }
+
+    // MARK: - Answering from a view
+
+    private func onViewQuestion(
+        _ question: ViewQuestion, view number: UInt64, _ target: ReplyTarget, _ host: inout Host
+    ) {
+        guard let index = self.views.firstIndex(where: { $0.number == number && $0.isConfirmed }) else {
+            return host.answer(target, .cut(.closed))
+        }
+        self.views[index].closesAt = host.now.instant.advanced(by: CutView.idleMax)
+        host.noteBackupActivity()
+        let shape = host.merkleShape
+        let request: ViewRequest
+        switch question {
+        case .keepOpen: return host.answer(target, .cut(.open))
+        case .close:
+            self.closeViews(&host) { $0.number == number }
+            return host.answer(target, .cut(.closed))
+        case .compare(let partition, _) where partition >= shape.partitionCount,
+            .hints(let partition, _, _) where partition >= shape.partitionCount:
+            return host.answer(target, .failed(.badRequest("partition \(partition) does not exist")))
+        case .compare(let partition, let comparison):
+            return self.compare(comparison, partition: partition, in: self.views[index], target, &host)
+        case .transactions(let after):
+            request = .transactions(
+                after: after, countMax: ExchangeQuestion.objectsMax, bytesMax: host.options.exchange.batchBytesMax)
+        case .heldPartitions: request = .heldPartitions(partitionCount: shape.partitionCount)
+        case .hintedPartitions(let after):
+            request = .hintedPartitions(after: after, partitionCount: shape.partitionCount)
+        case .hints(let partition, let node, let after):
+            let tokens = shape.tokens(of: Int(partition))
+            var range = self.viewRange(tokens.lowerBound, tokens.upperBound, after: after, wantsRecords: true, host)
+            range.target = node
+            request = .list(range)
+        }
+        self.readView(number, request, for: question, target, &host)
+    }
+
+    private func compare(
+        _ comparison: ExchangeQuestion, partition: UInt32, in view: CutView, _ target: ReplyTarget, _ host: inout Host
+    ) {
+        let request: ViewRequest
+        switch comparison {
+        case .root(let root), .gatedRoot(let root):
+            let answer: ExchangeAnswer =
+                switch view.forest.answer(root: root, of: Int(partition)) {
+                case .same: .same
+                case .inners(let words): .inners(words)
+                case .notReady: .notReady
+                }
+            return host.answer(target, .cut(.compared(answer, isDamaged: false)))
+        case .leaves(let mask):
+            let groups = view.forest.leaves(of: Int(partition), mask: mask)
+            let answer = groups.map { ExchangeAnswer.leaves($0.flatMap(\.leaves)) } ?? .notReady
+            return host.answer(target, .cut(.compared(answer, isDamaged: false)))
+        case .keys(let first, let last, let after):
+            request = .list(self.viewRange(first, last, after: after, wantsRecords: false, host))
+        case .objects(let first, let last, let after):
+            request = .list(self.viewRange(first, last, after: after, wantsRecords: true, host))
+        case .records(let names): request = .read(names, bytesMax: host.options.exchange.batchBytesMax)
+        case .merge, .suspect: return host.answer(target, .failed(.badRequest("a view cannot be modified")))
+        }
+        self.readView(view.number, request, for: .compare(partition: partition, comparison), target, &host)
+    }
+
+    private func viewRange(
+        _ first: Token, _ last: Token, after: ObjectName?, wantsRecords: Bool, _ host: borrowing Host
+    ) -> ViewRange {
+        var range = ViewRange(first: first, last: last, after: after)
+        range.wantsRecords = wantsRecords
+        range.countMax = ExchangeMachine.pageMaxDefault
+        range.bytesMax = host.options.exchange.batchBytesMax
+        return range
+    }
+
+    private func readView(
+        _ number: UInt64, _ request: ViewRequest, for question: ViewQuestion, _ target: ReplyTarget, _ host: inout Host
+    ) {
+        guard self.readsInFlight < CutView.readsMax else {
+            host.counters.overloaded += 1
+            return host.answer(target, .failed(.overloaded))
+        }
+        self.readsInFlight += 1
+        let tag = host.diskTag(.cut(.read(view: number, question, target)))
+        host.store(.view(tag, number, request))
+    }
+
+    private func onViewRead(
+        _ question: ViewQuestion, view number: UInt64, _ target: ReplyTarget, _ outcome: ViewOutcome, _ host: inout Host
+    ) {
+        self.readsInFlight -= 1
+        // LevelDB may return a deleted value in place of an unreadable block, so such a view is not used. With fewer than
+        // three owners, no backup would be possible without it, and the backup warns instead.
+        let isUsable = !outcome.hasLostBlocks || host.ring.ownersPerPartition < 3
+        if case .page(let page) = outcome, case .compare = question {
+            for name in page.corruptNames { host.beginHeal(name) }
+        }
+        let response: CutResponse
+        switch isUsable ? outcome : .closed {
+        case .open, .closed:
+            self.closeViews(&host) { $0.number == number }
+            response = .closed
+        case .page(let page): response = .compared(Self.exchangeAnswer(to: question, page), isDamaged: page.isDamaged)
+        case .partitions(let found):
+            response = .partitions(found.indexes, target: found.target, isDamaged: found.hasLostBlocks)
+        case .transactions(let records, let isComplete):
+            let stored = records.map { StoredTransaction(key: $0.key, value: $0.value) }
+            response = .transactions(stored, isComplete: isComplete)
+        }
+        host.answer(target, .cut(response))
+    }
+
+    private static func exchangeAnswer(to question: ViewQuestion, _ page: ViewPage) -> ExchangeAnswer {
+        if case .compare(_, .keys) = question {
+            let digests = page.entries.map { NamedDigest(name: $0.name, digest: $0.digest?.rawValue ?? 0) }
+            return .keys(digests, isComplete: page.isComplete)
+        }
+        let records = page.entries.map { NamedRecord(name: $0.name, record: $0.record) }
+        if case .compare(_, .records) = question { return .records(records) }
+        return .objects(records, isComplete: page.isComplete)
     }
 }

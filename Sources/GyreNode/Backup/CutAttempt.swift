@@ -17,6 +17,8 @@ struct CutAttempt {
     static let countMax = 4
     /// How long the answers to a probe or a release may take.
     static let patience = TimeSpan.seconds(2)
+    /// How often a probe is sent to members that have not answered it.
+    static let probeInterval = TimeSpan.milliseconds(100)
 
     let number: UInt64
     let target: ReplyTarget

@@ -8,6 +8,8 @@ import NIOCore
 struct CutView {
     /// The most views that are open at a time.
     static let countMax = 8
+    /// The most reads of views that the disk works on at a time.
+    static let readsMax = 64
     /// A view is closed if no backup begins to read it within this time.
     static let unclaimedMax = TimeSpan.seconds(10)
     /// After that, it is closed when it has been idle for this long.
@@ -48,30 +50,6 @@ struct ReplyHold {
 struct OwnCutMessage {
     let attempt: UInt64
     let message: CutMessage
-}
-
-/// What a node knows about cuts, as their coordinator and as a member.
-struct CutState {
-    /// The most reads of views that the disk works on at a time.
-    static let readsMax = 64
-
-    var attempts: [CutAttempt] = []
-    var views: [CutView] = []
-    var hold: ReplyHold?
-    /// The replies that wait for the end of the hold, in their original order. `NodeOptions.inFlightMax` limits them.
-    var heldReplies: [StorageReply] = []
-    var inbox: [OwnCutMessage] = []
-    /// Whether the end of the step has to process `inbox` or `heldReplies`.
-    var hasWork = false
-    var readsInFlight = 0
-    private var lastNumber: UInt64
-
-    init(life: UInt64) { self.lastNumber = life }
-
-    mutating func nextNumber() -> UInt64 {
-        self.lastNumber &+= 1
-        return self.lastNumber
-    }
 }
 
 /// Requests to the disk about views.

@@ -41,7 +41,7 @@ extension Node {
         case .bucketSet(let name, let changes): self.changeBucket(name, changes, target)
         case .ring(let request): self.onRingRequest(request, target, timeout: timeout)
         case .compare(let partition, let question): self.onCompare(Int(partition), question, target)
-        case .cut(let request): self.onCutRequest(request, target)
+        case .cut(let request): self.cuts.onRequest(request, target, &self)
         case .moment(let date): self.tellMoment(after: date, target, timeout: timeout)
         case .clear(let clear): self.startClear(clear, target, timeout: timeout)
         case .access(let request): self.onAccess(request, target, timeout: timeout)

@@ -181,7 +181,7 @@ extension Node {
         case .access(let work): self.onAccessKept(work)
         case .transaction(let work): self.onTransactionWork(work, outcome)
         case .region(let work): self.onRegionWork(work, outcome)
-        case .cut(let work): self.onCutWork(work, outcome)
+        case .cut(let work): self.cuts.onDiskReply(work, outcome, &self)
         case .ring(let work): self.onRingWork(work, outcome)
         case .deletion(let work): self.onDeletionWork(work, outcome)
         }

@@ -1,0 +1,44 @@
+import GyreBase
+import GyreMerkle
+import GyreMessages
+import GyreRing
+import GyreStorage
+
+extension Node: CutHost {
+    var canTakeCut: Bool { !self.isNoMember && !self.healing.mustRebuild && !self.isStalled }
+    var merkleShape: MerkleShape { self.trees.forest.shape }
+    var reliableForest: MerkleForest { self.trees.reliableForest }
+
+    var stableRing: CutMessage.RingStamp? {
+        let state = self.ringChange.state
+        guard state.version > 0, state.next == nil, self.ringChange.staged == state else { return nil }
+        return CutMessage.RingStamp(version: state.version, hash: self.ring.hash)
+    }
+
+    mutating func leastWrites() -> UInt8 {
+        var least = min(self.quorum.writes, self.ring.ownersPerPartition)
+        for record in self.buckets.table.records {
+            least = min(least, self.standardWrites(of: record.name.bytes).ofRead)
+        }
+        return UInt8(clamping: least)
+    }
+
+    mutating func noteBackupActivity() { self.clientJobs.noteBackup(at: self.now.instant) }
+}
+
+extension Node {
+    /// The number of views that are open for backups.
+    package var openViewCount: Int { self.cuts.openViewCount }
+
+    /// Whether the node is holding back its disk's replies to writes.
+    package var isHoldingForCut: Bool { self.cuts.isHolding }
+
+    /// Processes the replies that a cut no longer holds back.
+    mutating func finishCutWork() {
+        for reply in self.cuts.finishWork(&self) {
+            self.onStorage(reply)
+            // Each reply would have been a step of its own.
+            self.finishStep()
+        }
+    }
+}
