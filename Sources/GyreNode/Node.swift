@@ -66,7 +66,8 @@ package struct Node: ~Copyable {
     var access: AccessState
     var identity: ClusterIdentity
     var ringChange: RingChangeState
-    var tombstones: TombstoneState
+    let tombstones: TombstoneCollector<Node>
+    var expiry = ExpiryScan()
     var notices = ExpiryNotices()
     let handoff: HintedHandoff<Node>
     var trees: TreeState
@@ -138,7 +139,7 @@ package struct Node: ~Copyable {
         self.access = access
         self.identity = ClusterIdentity(id: clusterID, hasStoredObjects: recovered.holdsObjects)
         self.ringChange = ringChange
-        self.tombstones = TombstoneState(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
+        self.tombstones = TombstoneCollector(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
         self.peers = Peers(reachable: [me.node])
         self.startup = StartupQueue(of: me.node, at: now.instant)
         self.monitor = HealthMonitor(at: now.instant)
@@ -347,7 +348,7 @@ package struct Node: ~Copyable {
         case .clocks(let wall, let hybrid, let others):
             self.onClocks(of: node, wall: wall, hybrid: hybrid, others: others)
         case .clockProbe(let tag, let probe): self.onClockProbe(from: node, tag, probe)
-        case .tombstones(let message): self.onTombstones(from: node, message)
+        case .tombstones(let message): self.tombstones.onMessage(from: node, message, &self)
         case .membership(let message):
             if self.isBanned { self.noteWitness(node, message) }
             self.withMembership { membership, now, out in
@@ -425,7 +426,7 @@ package struct Node: ~Copyable {
         self.continueUsage()
         // Before any marker, which has to follow the records that were read.
         self.continueRegions()
-        self.continueTombstones()
+        self.tombstones.onTick(&self)
         guard self.now.instant >= self.membershipTick else { return }
         self.membershipTick = self.now.instant.advanced(by: self.options.membershipTickInterval)
         self.withMembership { membership, now, out in

@@ -3,6 +3,23 @@ import GyreCausality
 import GyreMessages
 import GyreStorage
 
+/// The progress of the scan that removes expired values.
+struct ExpiryScan {
+    /// The earliest time for the next page.
+    var nextAt = Instant.start
+    /// When the last page was requested.
+    var beganAt = Instant.start
+    /// Where the next page begins in the expiry index.
+    var position: EndingPlace?
+    /// How far the last page advanced in the expiry index.
+    var progressMilliseconds: UInt64?
+    /// The last page has the values that expired before this time.
+    var cutoff = WallTime(milliseconds: 0)
+    /// While the clock is not trusted, only values that were written since this time are removed.
+    var trustedSince: WallTime?
+    var requestsInFlight = 0
+}
+
 /// Taking out what has expired: what is left is a tombstone or a retired version, which a round collects.
 ///
 /// Each owner does so for itself, and all come to the same record. A clock that jumped, or that nobody has watched for an hour, says
@@ -10,16 +27,16 @@ import GyreStorage
 extension Node {
     /// Looks for objects with expired values, soonest first, as long as there are any.
     mutating func collectExpired() {
-        guard self.tombstones.expiring == 0, self.now.instant >= self.tombstones.expiryAt else { return }
+        guard self.expiry.requestsInFlight == 0, self.now.instant >= self.expiry.nextAt else { return }
         self.noteClockWatch()
         let moment = self.collectedBefore(self.now)
-        guard self.tombstones.expirySince ?? .ended < moment else { return }
-        self.tombstones.expiring = 1
-        self.tombstones.expiryMoment = moment
-        self.tombstones.expiryBegan = self.now.instant
-        let tag = self.diskTag(.deletion(.expired))
+        guard self.expiry.trustedSince ?? .ended < moment else { return }
+        self.expiry.requestsInFlight = 1
+        self.expiry.cutoff = moment
+        self.expiry.beganAt = self.now.instant
+        let tag = self.diskTag(.expiry(.expired))
         let range = EndingRange.expired(
-            from: self.tombstones.expiryPlace, before: moment, countMax: self.options.deletion.expiredMax)
+            from: self.expiry.position, before: moment, countMax: self.options.deletion.expiredMax)
         self.store(.endings(tag, range))
     }
 
@@ -28,40 +45,49 @@ extension Node {
     private mutating func noteClockWatch() {
         let watch = self.clocks.watch
         let since = watch.isSteady(at: self.now) ? nil : watch.evenSince
-        guard since != self.tombstones.expirySince else { return }
-        self.tombstones.expirySince = since
-        self.tombstones.expiryPlace = since.map { EndingPlace(Ending(rawValue: max(1, $0.milliseconds))) }
+        guard since != self.expiry.trustedSince else { return }
+        self.expiry.trustedSince = since
+        self.expiry.position = since.map { EndingPlace(Ending(rawValue: max(1, $0.milliseconds))) }
+    }
+
+    /// Handles the disk's reply to a request about expired values.
+    mutating func onExpiryWork(_ work: ExpiryWork, _ outcome: StorageOutcome) {
+        switch work {
+        case .expired: self.onExpiredListed(outcome)
+        case .collect(let name): self.onExpiredCollected(name, outcome)
+        case .notice: self.onNoticesListed(outcome)
+        }
     }
 
     /// The disk has named some.
-    mutating func onExpiredListed(_ outcome: StorageOutcome) {
-        self.tombstones.expiring -= 1
+    private mutating func onExpiredListed(_ outcome: StorageOutcome) {
+        self.expiry.requestsInFlight -= 1
         guard case .listed(let page) = outcome else {
-            self.tombstones.expiryAt = self.now.instant.advanced(by: Self.failedScanDelay)
+            self.expiry.nextAt = self.now.instant.advanced(by: Self.failedScanDelay)
             return
         }
-        let place = self.tombstones.expiryPlace
-        self.tombstones.expiryPassed = place.flatMap { place in
+        let place = self.expiry.position
+        self.expiry.progressMilliseconds = place.flatMap { place in
             page.nextEnding.map { $0.ending.rawValue - min($0.ending.rawValue, place.ending.rawValue) }
         }
         if page.isComplete {
-            self.tombstones.expiryAt = self.now.instant.advanced(by: self.options.deletion.expiryInterval)
+            self.expiry.nextAt = self.now.instant.advanced(by: self.options.deletion.expiryInterval)
         }
-        let before = self.tombstones.expirySince
+        let before = self.expiry.trustedSince
         self.noteClockWatch()
         // A clock that has jumped meanwhile says nothing about these.
-        guard before == self.tombstones.expirySince else { return }
-        let moment = self.tombstones.expiryMoment
+        guard before == self.expiry.trustedSince else { return }
+        let moment = self.expiry.cutoff
         if let next = page.nextEnding {
-            self.tombstones.expiryPlace = next
+            self.expiry.position = next
         } else if before != nil {
-            self.tombstones.expiryPlace = EndingPlace(Ending(rawValue: moment.milliseconds))
+            self.expiry.position = EndingPlace(Ending(rawValue: moment.milliseconds))
         } else {
-            self.tombstones.expiryPlace = nil
+            self.expiry.position = nil
         }
         for entry in page.entries {
-            self.tombstones.expiring += 1
-            let tag = self.diskTag(.deletion(.collect(entry.name)))
+            self.expiry.requestsInFlight += 1
+            let tag = self.diskTag(.expiry(.collect(entry.name)))
             self.store(
                 .collect(
                     tag, entry.name, expiredBefore: moment, datedSince: before,
@@ -70,10 +96,10 @@ extension Node {
     }
 
     /// The disk has taken out what had expired of an object.
-    mutating func onExpiredCollected(_ name: ObjectName, _ outcome: StorageOutcome) {
-        self.tombstones.expiring -= 1
-        if self.tombstones.expiring == 0 {
-            self.tombstones.expiryAt = max(self.tombstones.expiryAt, self.restAfterExpired)
+    private mutating func onExpiredCollected(_ name: ObjectName, _ outcome: StorageOutcome) {
+        self.expiry.requestsInFlight -= 1
+        if self.expiry.requestsInFlight == 0 {
+            self.expiry.nextAt = max(self.expiry.nextAt, self.restAfterExpired)
         }
         switch outcome {
         case .merged(_, _, let change):
@@ -89,13 +115,13 @@ extension Node {
     /// A page gets on by the time between the first of its endings and the last. Twice as fast as the clock is fast enough, whatever has
     /// heaped up while the clock was watched. Where so much ends at once that a page gets on less than it takes, half of the time is rest.
     private var restAfterExpired: Instant {
-        let most = self.now.rest(3, since: self.tombstones.expiryBegan)
-        guard let passed = self.tombstones.expiryPassed else { return most }
+        let most = self.now.rest(3, since: self.expiry.beganAt)
+        guard let passed = self.expiry.progressMilliseconds else { return most }
         let span = TimeSpan.milliseconds(Int64(clamping: passed))
-        if span < self.now.instant.since(self.tombstones.expiryBegan) {
-            return self.now.rest(1, since: self.tombstones.expiryBegan)
+        if span < self.now.instant.since(self.expiry.beganAt) {
+            return self.now.rest(1, since: self.expiry.beganAt)
         }
-        return min(most, self.tombstones.expiryBegan.advanced(by: span / 2))
+        return min(most, self.expiry.beganAt.advanced(by: span / 2))
     }
 
     /// Whether all of them that have expired may be removed for good.

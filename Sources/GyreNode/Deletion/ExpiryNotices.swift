@@ -71,7 +71,7 @@ extension Node {
         self.notices.moment = self.now.wall
         let range = EndingRange.expired(
             from: self.notices.place, before: self.now.wall, countMax: ExpiryNotices.countMax)
-        self.store(.endings(self.diskTag(.deletion(.notice)), range))
+        self.store(.endings(self.diskTag(.expiry(.notice)), range))
     }
 
     /// The disk has named some.

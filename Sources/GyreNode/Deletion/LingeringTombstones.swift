@@ -34,16 +34,3 @@ struct LingeringTombstones {
         return names
     }
 }
-
-extension Node {
-    /// Sends the lingering tombstones among those just listed to the other regions, which store them on all owners.
-    mutating func sendLingering(among listed: [RoundEntry], from: Token, through last: Token) {
-        guard self.isLinked, let delay = self.options.deletion.lingerDelay,
-            self.regions.remotes.allSatisfy({ $0.outbox.hasRoom })
-        else { return }
-        let now = self.now.instant
-        let names = self.tombstones.lingering.takeDue(among: listed, from: from, through: last, at: now, delay: delay)
-        guard !names.isEmpty else { return }
-        for remote in self.regions.remotes { self.sendDiffering(names, to: remote.record.name) }
-    }
-}

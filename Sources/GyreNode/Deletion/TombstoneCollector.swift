@@ -1,180 +1,351 @@
 import GyreBase
-import GyreCausality
-import GyreMerkle
 import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// Collecting tombstones, the side of every member, owner or not.
+/// What tombstone collection needs from its node.
+protocol TombstoneHost: NodeContext, ~Copyable {
+    /// The members of all regions, sorted. Each of them may store something older than a tombstone.
+    var collectors: [NodeID] { get }
+    /// A hash of the members and rings of all regions. A round ends if it changes.
+    var collectionView: UInt64 { get }
+    var ringsOfAllRegions: [Ring] { get }
+    /// Whether no data is moving between owners. Such data may be older than a tombstone.
+    var mayCollect: Bool { get }
+    var hasHints: Bool { get }
+    var tagsHoldingRecords: [UInt64] { get }
+    var tagsHoldingReceivedRecords: [UInt64] { get }
+    var diskWorkTags: [UInt64] { get }
+    /// Whether this region is linked, and all its links have room for more records.
+    var canSendToOtherRegions: Bool { get }
+
+    func isInFlight(_ tag: UInt64) -> Bool
+    func allMembersRead(_ format: FormatVersion) -> Bool
+    func isRemote(_ node: NodeID) -> Bool
+    /// Whether a node of any region can be reached.
+    func canTell(_ node: NodeID) -> Bool
+
+    /// Sends a message to a node of any region.
+    mutating func say(_ node: NodeID, _ message: PeerMessage)
+    /// What a round may do with a listed record; nil if it must stay for now.
+    mutating func offer(_ entry: ListedObject) -> RoundEntry?
+    /// Begins to join a record's siblings into one version, if that is this node's task.
+    mutating func tryToJoinSiblings(of entry: RoundEntry, isLedHere: Bool) -> Bool
+    /// Updates the Merkle tree after the disk has removed a tombstone.
+    mutating func noteRemoved(_ tombstone: ListedTombstone)
+    mutating func sendToOtherRegions(_ names: [ObjectName])
+}
+
+/// Removes tombstones once no older version can exist anywhere (docs/internals/repair.md#garbage-collection).
 ///
-/// What is older than a tombstone can be in an operation under way, in a message, in a hint, on a disk. So each member ends what it
-/// began before all owners had listed the tombstone, then sends a marker to every other one, behind all that it said before. Whoever has
-/// all markers has met all that could still come.
-extension Node {
-    /// Another member, or this node itself, says something about a round.
-    mutating func onTombstones(from node: NodeID, _ message: TombstoneMessage) {
-        switch message {
-        case .list(let round, let view, let from, let countMax):
-            self.listTombstones(round, view, from: from, countMax: Int(countMax), for: node)
-        case .finishFor(let round, let marks):
-            self.event(.collecting(marks))
-            self.onTombstones(from: node, .finish(round: round))
-        case .finish(let round):
-            guard self.tombstones.part?.number == round, self.tombstones.part?.leader == node else { return }
-            self.beginEnding()
-        case .marker(let round):
-            guard self.tombstones.part?.number == round, self.tombstones.part?.markers.contains(node) == false else {
-                return
-            }
-            self.tombstones.part?.markers.append(node)
-        case .drop(let round, let marks):
-            guard let part = self.tombstones.part, part.number == round, part.leader == node, case .quiet = part.phase
-            else { return }
-            self.tombstones.part = nil
-            self.removeTombstones(part.listed, marks, isLedHere: !self.remoteNodes.contains(node))
-        case .listed, .quiet, .refused: self.onTombstoneAnswer(from: node, message)
+/// No clock can prove that, so the member with the lowest ID leads a round that asks every member. An older version can
+/// be in an operation, a message or a hint, or on a disk. Each member therefore finishes the operations that it began
+/// before all owners had listed the tombstone, and then sends a marker to every other member. A member that has all
+/// markers has received everything that was sent before them.
+final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
+    /// The round that this node leads.
+    private var round: TombstoneRound?
+    /// The number of the last round that this node has led. Each incarnation starts at another number.
+    private var number: UInt64
+    /// The earliest time for the next round.
+    private var nextAt = Instant.start
+    /// The token at which the next round begins.
+    private var from = Token(rawValue: 0)
+    /// How many tombstones each owner is asked for. It grows while the lists are full, and shrinks otherwise.
+    private var count = 0
+    /// This node's part in a round, whichever node leads it.
+    private var part: TombstonePart?
+    private var lingering = LingeringTombstones()
+    /// Counts the hints that were stored here or read from other nodes. Each may contain a deleted value.
+    private var hintsMet: UInt64 = 0
+    /// The tags of the reads that have seen a hint, and may still pass its record on.
+    private var hintReaders: [UInt64] = []
+
+    init(life: UInt64) { self.number = life }
+
+    /// A hint was stored here, so this node cannot confirm a round whose marker it has already sent.
+    func noteHintStored() { self.hintsMet &+= 1 }
+
+    func checkInvariants() throws(InvariantViolation) {
+        if let round = self.round {
+            try require(round.number == self.number, "an earlier tombstone round is still open")
+            try require(!round.waiting.isEmpty, "a tombstone round waits for no member")
+            try require(round.isListing || !round.drops.isEmpty, "a tombstone round continues without tombstones")
+        }
+        if let part = self.part {
+            try require(part.hintsMet <= self.hintsMet, "a marker was sent after hints that were never counted")
         }
     }
 
-    private mutating func tellLeader(_ part: TombstonePart, _ message: TombstoneMessage) {
-        if part.leader == self.me { return self.onTombstoneAnswer(from: self.me, message) }
-        self.say(part.leader, .tombstones(message))
+    // MARK: - Leading a round
+
+    /// Begins the next round when it is due and possible.
+    private func lead(_ host: inout Host) {
+        guard host.now.instant >= self.nextAt else { return }
+        if let round = self.round {
+            guard host.now.instant.since(round.began) >= host.options.deletion.roundTimeout else { return }
+            return self.endRound(after: host.options.deletion.retryInterval, &host)
+        }
+        self.nextAt = host.now.instant.advanced(by: host.options.deletion.retryInterval)
+        let members = host.collectors
+        guard members.first == host.me, host.mayCollect, members.allSatisfy({ host.canTell($0) }),
+            host.allMembersRead(.tombstoneGC)
+        else { return }
+        self.number &+= 1
+        let round = TombstoneRound(
+            number: self.number, members: members, from: self.from, began: host.now.instant,
+            waiting: members)
+        self.round = round
+        let options = host.options.deletion
+        // All lists together hold sixteen times the most of one.
+        let most = min(options.countMax, options.countMax * 16 / members.count)
+        self.count = max(min(options.countLeast, most), min(self.count, most))
+        self.tellCollectors(
+            .list(
+                round: round.number, view: host.collectionView, from: round.from,
+                countMax: UInt32(max(1, self.count))), &host)
+    }
+
+    private func tellCollectors(_ message: TombstoneMessage, _ host: inout Host) {
+        guard let members = self.round?.members else { return }
+        for node in members where node != host.me { host.say(node, .tombstones(message)) }
+        self.onMessage(from: host.me, message, &host)
+    }
+
+    /// A member has answered the leader, which this node may be.
+    private func onAnswer(from node: NodeID, _ message: TombstoneMessage, _ host: inout Host) {
+        guard let round = self.round, round.number == message.round, round.waiting.contains(node) else {
+            return
+        }
+        switch message {
+        case .listed(_, let marks, let last) where round.isListing:
+            self.round?.lists[node] = marks
+            self.round?.last = min(round.last, last)
+        case .quiet where !round.isListing: break
+        case .refused: return self.endRound(after: host.options.deletion.retryInterval, &host)
+        case .list, .listed, .finish, .finishFor, .marker, .quiet, .drop: return
+        }
+        self.round?.waiting.removeAll { $0 == node }
+        guard self.round?.waiting.isEmpty ?? false else { return }
+        if round.isListing { self.compareLists(&host) } else { self.dropTombstones(&host) }
+    }
+
+    /// All lists are here: only what all owners have alike goes on.
+    private func compareLists(_ host: inout Host) {
+        guard var round = self.round else { return }
+        var all: [TombstoneMark] = []
+        let rings = host.ringsOfAllRegions
+        for (node, marks) in round.lists.sorted(by: { $0.key < $1.key }) {
+            for mark in marks where mark.token <= round.last && all.count < TombstoneMark.countMax {
+                let owners = rings.flatMap { $0.owners(of: $0.partition(of: mark.token)) }
+                // The first owner's list names each tombstone once.
+                guard owners.first == node,
+                    owners.dropFirst().allSatisfy({ round.lists[$0].map { $0.holds(mark) } ?? false })
+                else { continue }
+                all.append(mark)
+                for owner in owners { round.drops[owner, default: []].append(mark) }
+            }
+        }
+        // What many deletes leave must not take the machine from clients at once, and yet not grow for ever.
+        let count = self.count
+        self.count = round.last.rawValue < .max ? count + count / 8 + 1 : count - count / 8
+        let isNothing = round.lists.values.allSatisfy(\.isEmpty)
+        round.lists = [:]
+        round.isListing = false
+        round.waiting = round.members
+        self.round = round
+        guard round.drops.isEmpty else {
+            return self.tellCollectors(.finishFor(round: round.number, marks: all), &host)
+        }
+        self.advance(upTo: round.last)
+        let options = host.options.deletion
+        let pause = isNothing && round.coversRing ? options.restInterval : options.retryInterval
+        self.endRound(after: max(pause, self.spacing(after: round, host)), &host)
+    }
+
+    /// The shortest pause after a completed round.
+    ///
+    /// Among n members a round costs about n² messages, so a pause proportional to n keeps the rate of each member
+    /// constant. A round that covered only part of the ring had full lists, and the backlog must not wait.
+    private func spacing(after round: TombstoneRound, _ host: borrowing Host) -> TimeSpan {
+        guard round.coversRing, round.members.count > DeletionOptions.unspacedMembersMax else { return .zero }
+        return host.options.deletion.retryInterval * Int64(round.members.count) / 2
+    }
+
+    /// All are quiet: nothing older than the listed tombstones exists any more.
+    private func dropTombstones(_ host: inout Host) {
+        guard let round = self.round else { return }
+        self.advance(upTo: round.last)
+        // Clients who delete much come first: what they leave can wait.
+        let pause = host.now.rest(3, since: round.began).since(host.now.instant)
+        self.endRound(after: max(pause, self.spacing(after: round, host)), &host)
+        for (node, marks) in round.drops.sorted(by: { $0.key < $1.key }) {
+            let message = TombstoneMessage.drop(round: round.number, marks: marks)
+            if node == host.me {
+                self.onMessage(from: host.me, message, &host)
+            } else {
+                host.say(node, .tombstones(message))
+            }
+        }
+    }
+
+    private func advance(upTo last: Token) {
+        self.from = Token(rawValue: last.rawValue &+ 1)
+    }
+
+    /// Ends the round that this node leads, however far it is.
+    private func endRound(after span: TimeSpan, _ host: inout Host) {
+        self.round = nil
+        self.nextAt = host.now.instant.advanced(by: span)
+    }
+
+    /// A connection of `node` has begun or ended: what was said over the one before it may be lost.
+    func interrupt(by node: NodeID, _ host: inout Host) {
+        if self.round?.members.contains(node) ?? false {
+            self.endRound(after: host.options.deletion.retryInterval, &host)
+        }
+        self.leaveRound(&host)
+    }
+
+    // MARK: - Taking part in a round
+
+    /// Another member, or this node itself, says something about a round.
+    func onMessage(from node: NodeID, _ message: TombstoneMessage, _ host: inout Host) {
+        switch message {
+        case .list(let round, let view, let from, let countMax):
+            self.listTombstones(round, view, from: from, countMax: Int(countMax), for: node, &host)
+        case .finishFor(let round, let marks):
+            host.event(.collecting(marks))
+            self.onMessage(from: node, .finish(round: round), &host)
+        case .finish(let round):
+            guard self.part?.number == round, self.part?.leader == node else { return }
+            self.beginEnding(&host)
+        case .marker(let round):
+            guard self.part?.number == round, self.part?.markers.contains(node) == false else {
+                return
+            }
+            self.part?.markers.append(node)
+        case .drop(let round, let marks):
+            guard let part = self.part, part.number == round, part.leader == node, case .quiet = part.phase
+            else { return }
+            self.part = nil
+            self.removeTombstones(part.listed, marks, isLedHere: !host.isRemote(node), &host)
+        case .listed, .quiet, .refused: self.onAnswer(from: node, message, &host)
+        }
+    }
+
+    private func tellLeader(_ part: TombstonePart, _ message: TombstoneMessage, _ host: inout Host) {
+        if part.leader == host.me { return self.onAnswer(from: host.me, message, &host) }
+        host.say(part.leader, .tombstones(message))
     }
 
     /// Takes no further part in the round, and says so.
-    mutating func leaveTombstones() {
-        guard let part = self.tombstones.part else { return }
-        self.tombstones.part = nil
-        self.tellLeader(part, .refused(round: part.number))
+    private func leaveRound(_ host: inout Host) {
+        guard let part = self.part else { return }
+        self.part = nil
+        self.tellLeader(part, .refused(round: part.number), &host)
     }
 
     // MARK: - Listing
 
-    private mutating func listTombstones(
-        _ round: UInt64, _ view: UInt64, from: Token, countMax: Int, for leader: NodeID
+    private func listTombstones(
+        _ round: UInt64, _ view: UInt64, from: Token, countMax: Int, for leader: NodeID, _ host: inout Host
     ) {
-        self.tombstones.part = TombstonePart(number: round, leader: leader, view: view, from: from)
-        guard view == self.collectionView, self.mayCollect, self.collectors.first == leader else {
-            return self.leaveTombstones()
+        self.part = TombstonePart(number: round, leader: leader, view: view, from: from)
+        guard view == host.collectionView, host.mayCollect, host.collectors.first == leader else {
+            return self.leaveRound(&host)
         }
-        let tag = self.diskTag(.deletion(.list(round: round)))
-        let count = min(countMax, self.options.deletion.countMax)
-        self.store(.endings(tag, .tombstones(from: from, after: nil, countMax: count)))
+        let tag = host.diskTag(.tombstones(.list(round: round)))
+        let count = min(countMax, host.options.deletion.countMax)
+        host.store(.endings(tag, .tombstones(from: from, after: nil, countMax: count)))
     }
 
     /// The disk has listed tombstones; all that it shows is synced.
-    private mutating func onTombstonesListed(_ round: UInt64, _ outcome: StorageOutcome) {
-        guard let part = self.tombstones.part, part.number == round else { return }
-        guard case .listed(let page) = outcome else { return self.leaveTombstones() }
-        let listed = page.entries.compactMap { self.offer($0) }
-        self.tombstones.part?.setListed(listed)
+    private func onTombstonesListed(_ round: UInt64, _ outcome: StorageOutcome, _ host: inout Host) {
+        guard let part = self.part, part.number == round else { return }
+        guard case .listed(let page) = outcome else { return self.leaveRound(&host) }
+        let listed = page.entries.compactMap { host.offer($0) }
+        self.part?.setListed(listed)
         let marks = listed.map(\.mark)
         let last = page.next.map { Token(rawValue: max(1, $0.token.rawValue) - 1) } ?? Token(rawValue: .max)
-        self.sendLingering(among: listed, from: part.from, through: last)
-        self.tellLeader(part, .listed(round: round, marks: marks.sorted(), last: last))
-    }
-
-    /// What a round may do with a listed record; nil for nothing, as yet.
-    private mutating func offer(_ entry: ListedObject) -> RoundEntry? {
-        guard let digest = entry.digest, let siblings = try? Siblings(encoded: entry.record) else { return nil }
-        let name = entry.name
-        let isDropped = siblings.isDroppable
-        guard isDropped || self.mergesByRules(in: name.bucket) else {
-            // Its bucket shows siblings again.
-            if self.hasAdopted(.merging), entry.hasExpiry {
-                self.tombstones.expiring += 1
-                let moment = self.believesExpiries(of: siblings) ? self.collectedBefore(self.now) : .ended
-                let tag = self.diskTag(.deletion(.collect(name)))
-                self.store(.collect(tag, name, expiredBefore: moment))
-            }
-            return nil
-        }
-        // A joining write aborts a `WATCH`, so mere hidden numbers wait longer.
-        let hasOnlyHidden = !isDropped && siblings.versions.count == 1
-        guard siblings.hasRested(at: hasOnlyHidden ? self.collectedBefore(self.now) : self.now.wall),
-            self.believesExpiries(of: siblings)
-        else { return nil }
-        if isDropped { self.noteRemovable(siblings) }
-        // Who watches a missing key knows its context, and no more.
-        let mark =
-            isDropped ? RecordDigest(of: Siblings(context: siblings.context, sorted: []).encoded, name: name) : digest
-        return RoundEntry(
-            name: name, digest: digest, mark: TombstoneMark(token: name.token, digest: mark.rawValue),
-            isDropped: isDropped)
+        self.sendLingering(among: listed, from: part.from, through: last, &host)
+        self.tellLeader(part, .listed(round: round, marks: marks.sorted(), last: last), &host)
     }
 
     // MARK: - Ending what is under way
 
-    private mutating func beginEnding() {
+    private func beginEnding(_ host: inout Host) {
         // What the disk was asked before, it has done when it answers this: who is banned is on it by then, and can never be forgotten.
-        let tag = self.diskTag(.deletion(.pass))
-        self.store(.endings(tag, .tombstones(from: Token(rawValue: .max), after: nil, countMax: 1)))
-        self.setPhase(.ending(self.tagsHoldingRecords, isSecond: false))
+        let tag = host.diskTag(.tombstones(.barrier))
+        host.store(.endings(tag, .tombstones(from: Token(rawValue: .max), after: nil, countMax: 1)))
+        self.part?.setPhase(.ending(host.tagsHoldingRecords, isSecond: false))
     }
 
     /// Goes on as far as what is under way allows; wanted with every tick.
-    mutating func continueTombstones() {
-        if !self.tombstones.hintReaders.isEmpty {
-            self.tombstones.hintReaders.removeAll { self.gets.index(of: $0) ?? self.locks.index(of: $0) == nil }
+    func onTick(_ host: inout Host) {
+        if !self.hintReaders.isEmpty {
+            self.hintReaders.removeAll { !host.isInFlight($0) }
         }
-        self.leadTombstones()
-        guard let part = self.tombstones.part else { return }
+        self.lead(&host)
+        guard let part = self.part else { return }
         switch part.phase {
         case .listing, .quiet: break
         case .ending(let tags, let isSecond):
-            let left = tags.filter { self.isInFlight($0) }
-            guard left.isEmpty else { return self.setPhase(.ending(left, isSecond: isSecond)) }
-            if isSecond { return self.sendMarkers(part) }
+            let left = tags.filter { host.isInFlight($0) }
+            guard left.isEmpty else {
+                self.part?.setPhase(.ending(left, isSecond: isSecond))
+                return
+            }
+            if isSecond { return self.sendMarkers(part, &host) }
             // What is over may have left something to the disk.
-            self.setPhase(.ending(self.diskWork.tags, isSecond: true))
+            self.part?.setPhase(.ending(host.diskWorkTags, isSecond: true))
         case .marked:
-            guard self.collectors.allSatisfy({ part.markers.contains($0) }) else { return }
+            guard host.collectors.allSatisfy({ part.markers.contains($0) }) else { return }
             // What came before the markers may still wait for the disk.
-            self.setPhase(.settling(self.tagsHoldingReceivedRecords))
+            self.part?.setPhase(.settling(host.tagsHoldingReceivedRecords))
         case .settling(let tags):
-            let left = tags.filter { self.isInFlight($0) }
-            guard left.isEmpty else { return self.setPhase(.settling(left)) }
-            guard self.isStillQuiet(part) else { return self.leaveTombstones() }
-            self.setPhase(.quiet)
-            self.tellLeader(part, .quiet(round: part.number))
+            let left = tags.filter { host.isInFlight($0) }
+            guard left.isEmpty else {
+                self.part?.setPhase(.settling(left))
+                return
+            }
+            guard self.isStillQuiet(part, host) else { return self.leaveRound(&host) }
+            self.part?.setPhase(.quiet)
+            self.tellLeader(part, .quiet(round: part.number), &host)
         }
     }
 
-    private mutating func setPhase(_ phase: TombstonePart.Phase) { self.tombstones.part?.setPhase(phase) }
-
     /// Sends the marker to everybody once nothing here can be older than the tombstones that are listed.
-    private mutating func sendMarkers(_ part: TombstonePart) {
-        let members = self.collectors
-        guard part.view == self.collectionView, self.mayCollect, members.allSatisfy({ self.canTell($0) }) else {
-            return self.leaveTombstones()
+    private func sendMarkers(_ part: TombstonePart, _ host: inout Host) {
+        let members = host.collectors
+        guard part.view == host.collectionView, host.mayCollect, members.allSatisfy({ host.canTell($0) }) else {
+            return self.leaveRound(&host)
         }
         // Hints go home by themselves, and with them what was read from those of others.
-        guard !self.handoff.hasHints, self.tombstones.hintReaders.isEmpty else { return }
-        self.tombstones.part?.hintsMet = self.tombstones.hintsMet
-        self.setPhase(.marked)
-        for node in members where node != self.me { self.say(node, .tombstones(.marker(round: part.number))) }
-        self.onTombstones(from: self.me, .marker(round: part.number))
+        guard !host.hasHints, self.hintReaders.isEmpty else { return }
+        self.part?.hintsMet = self.hintsMet
+        self.part?.setPhase(.marked)
+        for node in members where node != host.me { host.say(node, .tombstones(.marker(round: part.number))) }
+        self.onMessage(from: host.me, .marker(round: part.number), &host)
     }
 
     /// Whether no hint was met since the own marker, and the members are the same.
-    private func isStillQuiet(_ part: TombstonePart) -> Bool {
-        part.view == self.collectionView && self.mayCollect && !self.handoff.hasHints
-            && part.hintsMet == self.tombstones.hintsMet
+    private func isStillQuiet(_ part: TombstonePart, _ host: borrowing Host) -> Bool {
+        part.view == host.collectionView && host.mayCollect && !host.hasHints
+            && part.hintsMet == self.hintsMet
     }
 
     /// The get or hold with `tag` was told what a hint says, which may be older than a tombstone that all owners have.
-    mutating func noteHintRead(by tag: UInt64) {
-        self.tombstones.hintsMet &+= 1
-        self.tombstones.hintReaders.append(tag)
+    func noteHintRead(by tag: UInt64) {
+        self.hintsMet &+= 1
+        self.hintReaders.append(tag)
     }
 
     // MARK: - Removing
 
-    /// So many records does one owner join after a round; the others wait for a later one.
-    private static let joinsMax = 64
-
     /// Removes or joins those of the `listed` records that the leader names, where nothing was written since.
-    private mutating func removeTombstones(_ listed: [RoundEntry], _ marks: [TombstoneMark], isLedHere: Bool) {
+    private func removeTombstones(_ listed: [RoundEntry], _ marks: [TombstoneMark], isLedHere: Bool, _ host: inout Host)
+    {
         var wanted = marks.sorted()[...]
         var objects: [ListedTombstone] = []
         var joins = 0
@@ -183,38 +354,50 @@ extension Node {
             guard wanted.first == entry.mark else { continue }
             if entry.isDropped {
                 objects.append((entry.name, entry.digest))
-            } else if joins < Self.joinsMax,
-                // One region joins, or the results would be siblings again.
-                self.buckets.table.properties(of: entry.name.bucket)?.home.map({ $0.region == self.regions.name })
-                    ?? isLedHere,
-                self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me
-            {
+            } else if joins < DeletionOptions.joinsMax, host.tryToJoinSiblings(of: entry, isLedHere: isLedHere) {
                 joins += 1
-                let id = RequestID(client: entry.digest.rawValue, sequence: self.transactions.nextTag())
-                self.begin(.settle(entry.digest), id, entry.name, .nobody, timeout: Self.waitMost)
             }
         }
         for start in stride(from: 0, to: objects.count, by: StorageRequest.pieceMax) {
             let piece = Array(objects[start..<min(start + StorageRequest.pieceMax, objects.count)])
-            let tag = self.diskTag(.deletion(.remove(piece)))
-            self.store(.remove(tag, piece))
+            let tag = host.diskTag(.tombstones(.remove(piece)))
+            host.store(.remove(tag, piece))
         }
     }
 
-    /// The disk has answered about tombstones or expired values.
-    mutating func onDeletionWork(_ work: DeletionWork, _ outcome: StorageOutcome) {
+    /// Handles the reply to a storage request of this type.
+    func onDiskReply(_ work: TombstoneWork, _ outcome: StorageOutcome, _ host: inout Host) {
         switch work {
-        case .list(let round): self.onTombstonesListed(round, outcome)
-        case .pass: break
+        case .list(let round): self.onTombstonesListed(round, outcome, &host)
+        case .barrier: break
         case .remove(let objects):
             guard case .removed(let gone) = outcome else { return }
             for (object, isGone) in zip(objects, gone) where isGone {
-                self.counters.tombstonesCollected += 1
-                self.trees.forest.onChange(object.name.token, old: object.digest?.rawValue, new: nil)
+                host.counters.tombstonesCollected += 1
+                host.noteRemoved(object)
             }
-        case .expired: self.onExpiredListed(outcome)
-        case .collect(let name): self.onExpiredCollected(name, outcome)
-        case .notice: self.onNoticesListed(outcome)
         }
+    }
+
+    /// Sends the lingering tombstones among those just listed to the other regions, which store them on all owners.
+    private func sendLingering(among listed: [RoundEntry], from: Token, through last: Token, _ host: inout Host) {
+        guard host.canSendToOtherRegions, let delay = host.options.deletion.lingerDelay
+        else { return }
+        let now = host.now.instant
+        let names = self.lingering.takeDue(among: listed, from: from, through: last, at: now, delay: delay)
+        guard !names.isEmpty else { return }
+        host.sendToOtherRegions(names)
+    }
+}
+
+extension [TombstoneMark] {
+    /// Whether the sorted list names `mark`.
+    fileprivate func holds(_ mark: TombstoneMark) -> Bool {
+        var (low, high) = (0, self.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle] < mark { low = middle + 1 } else { high = middle }
+        }
+        return low < self.count && self[low] == mark
     }
 }

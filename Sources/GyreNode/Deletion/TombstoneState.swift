@@ -6,6 +6,8 @@ import GyreStorage
 package struct DeletionOptions: Sendable {
     /// With more members than this, rounds without a backlog are half a `retryInterval` per member apart.
     static let unspacedMembersMax = 5
+    /// The most records whose siblings one owner joins after a round. The others wait for a later round.
+    static let joinsMax = 64
 
     /// How long the leader waits after a round that found nothing to collect, so that members are not asked for nothing.
     package var restInterval = TimeSpan.seconds(10)
@@ -89,7 +91,7 @@ struct TombstonePart {
     private(set) var listed: [RoundEntry] = []
     /// Whose markers are here.
     var markers: [NodeID] = []
-    /// `TombstoneState.hintsMet` when the own marker was sent.
+    /// `TombstoneCollector.hintsMet` when the own marker was sent.
     var hintsMet: UInt64 = 0
 
     // Swift 6.3.1 leaks the previous value if a noncopyable type such as `Node` assigns a property through an optional,
@@ -98,34 +100,4 @@ struct TombstonePart {
     mutating func setPhase(_ phase: Phase) { self.phase = phase }
 
     mutating func setListed(_ listed: [RoundEntry]) { self.listed = listed }
-}
-
-/// What a node knows of the collection of tombstones. A value inside the node.
-struct TombstoneState {
-    /// The round that this node leads, and its number; a later life begins elsewhere.
-    var round: TombstoneRound?
-    var number: UInt64
-    /// No round begins before this, and where it begins.
-    var nextAt = Instant.start
-    var from = Token(rawValue: 0)
-    /// How many tombstones an owner is asked for: a little more after each round in which one had more, and else a little less.
-    var count = 0
-    var part: TombstonePart?
-    var lingering = LingeringTombstones()
-    /// Counts the hints that were kept here or read from others: each may hold what was deleted since.
-    var hintsMet: UInt64 = 0
-    /// Gets that have read a hint of another node, and may still send what it said.
-    var hintReaders: [UInt64] = []
-    /// When expired values are looked for next, and how many objects the disk is taking them out of.
-    var expiryAt = Instant.start
-    var expiryBegan = Instant.start
-    /// Where the next look begins, and how much later that ends than what the last one began with, in milliseconds.
-    var expiryPlace: EndingPlace?
-    var expiryPassed: UInt64?
-    /// The moment that the last look was about.
-    var expiryMoment = WallTime(milliseconds: 0)
-    /// Since when the clock has gone evenly, while what is older is not taken out; nil once it is.
-    var expirySince: WallTime?
-    var expiring = 0
-    init(life: UInt64) { self.number = life }
 }

@@ -14,7 +14,7 @@ extension Node: HandoffHost {
 
     mutating func drawTemporaryAuthor() -> NodeID { self.authors.drawTemporary() }
 
-    mutating func noteHintStored() { self.tombstones.hintsMet &+= 1 }
+    mutating func noteHintStored() { self.tombstones.noteHintStored() }
 
     mutating func mergeHint(_ record: ByteBuffer, of name: ObjectName, delivery: UInt64) {
         self.mergeRecord(record, of: name, from: .localHint(delivery: delivery))

@@ -127,7 +127,9 @@ extension Node {
         else { return }
         // A late answer to the question before.
         if self.locks[index].wish.after == nil, case .record(let record) = outcome, Siblings.isTail(record) { return }
-        if outcome != .absent, self.locks[index].owner(replacedBy: node) != nil { self.noteHintRead(by: tag) }
+        if outcome != .absent, self.locks[index].owner(replacedBy: node) != nil {
+            self.tombstones.noteHintRead(by: tag)
+        }
         if !outcome.isReading, self.locks[index].owners.contains(node) {
             return self.chooseOthers(index, than: node)
         }

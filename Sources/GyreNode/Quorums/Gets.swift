@@ -56,7 +56,7 @@ extension Node {
         let step: GetMachine.Step
         switch outcome {
         case .record(let record, let digest):
-            if self.gets[index].replicas.target(at: slot) != nil { self.noteHintRead(by: tag) }
+            if self.gets[index].replicas.target(at: slot) != nil { self.tombstones.noteHintRead(by: tag) }
             step = self.gets[index].machine.onRecord(slot, record, digest.rawValue)
         case .absent:
             step = self.gets[index].machine.onRecord(slot, ByteBuffer(), 0)
@@ -84,7 +84,9 @@ extension Node {
         if self.gets[index].machine.digestAsked.contains(slot), !self.gets[index].hedged {
             self.peers.latencies.record(node, self.now.instant.since(self.gets[index].started))
         }
-        if outcome != .absent, self.gets[index].replicas.target(at: slot) != nil { self.noteHintRead(by: tag) }
+        if outcome != .absent, self.gets[index].replicas.target(at: slot) != nil {
+            self.tombstones.noteHintRead(by: tag)
+        }
         let step: GetMachine.Step
         switch outcome {
         case .digest(let digest): step = self.gets[index].machine.onDigest(slot, digest)

@@ -65,7 +65,7 @@ extension Node {
         self.greetWithBuckets(hello.node)
         if let view = self.ownView { self.tell(hello.node, .view(view)) }
         self.ping(connection)
-        self.interruptTombstones(by: hello.node)
+        self.tombstones.interrupt(by: hello.node, &self)
     }
 
     /// Nothing that still comes over it is listened to.
@@ -78,7 +78,7 @@ extension Node {
         remote.connections.removeAll { $0 === connection }
         self.failShipments(over: connection, to: remote)
         self.failExchanges(with: hello.node)
-        self.interruptTombstones(by: hello.node)
+        self.tombstones.interrupt(by: hello.node, &self)
     }
 
     /// Wanted every second.
@@ -159,7 +159,7 @@ extension Node {
         }
         switch message {
         case .region(let message): self.onRemoteMessage(message, from: hello, of: remote, over: connection)
-        case .tombstones(let message): self.onTombstones(from: hello.node, message)
+        case .tombstones(let message): self.tombstones.onMessage(from: hello.node, message, &self)
         case .exchange(let tag, let step, let partition, let question):
             self.onRemoteQuestion(question, of: Int(partition), from: hello.node, tag, step)
         case .exchanged(let tag, let step, let answer): self.onExchanged(from: hello.node, tag, step, answer)

@@ -46,7 +46,8 @@ enum DiskWork {
     case strictness(ReplyTarget)
     case access(AccessWork)
     case ring(RingWork)
-    case deletion(DeletionWork)
+    case tombstones(TombstoneWork)
+    case expiry(ExpiryWork)
     indirect case transaction(TransactionWork)
     indirect case region(RegionWork)
     indirect case cut(CutWork)
@@ -91,18 +92,22 @@ enum TreeWork {
     case expired
 }
 
-/// What is left of deleted and expired objects.
-enum DeletionWork {
+/// The storage requests of `TombstoneCollector`.
+enum TombstoneWork {
     /// Listing tombstones for a round.
     case list(round: UInt64)
-    /// Nothing but to be answered behind what the disk was asked before.
-    case pass
-    /// Removing tombstones that nobody needs any more.
+    /// A request that the disk answers only after all earlier ones.
+    case barrier
     case remove([ListedTombstone])
-    /// Listing objects with expired values, and taking those out of one.
+}
+
+/// The storage requests about expired values.
+enum ExpiryWork {
+    /// Listing the objects that have expired values.
     case expired
+    /// Removing the expired values of one object.
     case collect(ObjectName)
-    /// Listing what has ended, to tell clients of it.
+    /// Listing the keys that have expired, in order to notify clients.
     case notice
 }
 
@@ -183,7 +188,8 @@ extension Node {
         case .region(let work): self.onRegionWork(work, outcome)
         case .cut(let work): self.cuts.onDiskReply(work, outcome, &self)
         case .ring(let work): self.onRingWork(work, outcome)
-        case .deletion(let work): self.onDeletionWork(work, outcome)
+        case .tombstones(let work): self.tombstones.onDiskReply(work, outcome, &self)
+        case .expiry(let work): self.onExpiryWork(work, outcome)
         }
     }
 }

@@ -22,7 +22,7 @@ extension Node {
         self.greetWithAccess(node)
         self.greetWithRegions(node)
         self.tellRing(to: node, wantsRest: true)
-        self.interruptTombstones(by: node)
+        self.tombstones.interrupt(by: node, &self)
     }
 
     mutating func onPeerDown(_ node: NodeID, random: inout SeededRandom) {
@@ -37,6 +37,6 @@ extension Node {
             membership.onPeerDown(node, at: now, random: &random, into: &out)
         }
         self.giveUpOn(node)
-        self.interruptTombstones(by: node)
+        self.tombstones.interrupt(by: node, &self)
     }
 }

@@ -282,7 +282,7 @@ extension DiskWork {
         switch self {
         case .merge(_, _, let name, _), .proposal(_, _, let name, _), .readRepair(let name), .heal(let name),
             .exchange(.merge(_, let name, _)),
-            .served(.merge(_, let name)), .deletion(.collect(let name)):
+            .served(.merge(_, let name)), .expiry(.collect(let name)):
             name
         case .region(.merge(let arrival, let place)): arrival.records[place].name
         default: nil

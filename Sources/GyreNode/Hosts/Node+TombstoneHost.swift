@@ -1,0 +1,99 @@
+import GyreBase
+import GyreCausality
+import GyreMembership
+import GyreMerkle
+import GyreMessages
+import GyreRing
+import GyreStorage
+
+extension Node: TombstoneHost {
+    var ringsOfAllRegions: [Ring] { [self.ring] + self.regions.remotes.compactMap(\.ring) }
+    var hasHints: Bool { self.handoff.hasHints }
+    var diskWorkTags: [UInt64] { self.diskWork.tags }
+    var canSendToOtherRegions: Bool { self.isLinked && self.regions.remotes.allSatisfy { $0.outbox.hasRoom } }
+
+    var collectors: [NodeID] {
+        (self.membership.members.filter { $0.state != .removed }.map(\.node) + self.remoteNodes).sorted()
+    }
+
+    /// Members without which there can be no round: they cannot be reached, or run a program that knows of none.
+    var collectorsMissing: Int {
+        self.membership.members.count {
+            $0.state != .removed && (!self.isReachable($0.node) || $0.format < .tombstoneGC)
+        } + self.regions.remotes.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
+    }
+
+    /// Who belongs to the cluster and who owns what, in one number. Who is banned counts, because nobody listens to it.
+    var regionView: UInt64 {
+        self.membership.members.reduce(self.ringChange.state.hash) { hash, record in
+            StableHash.xxh3(record.node.rawValue, seed: hash &+ (record.state == .removed ? 1 : 0))
+        }
+    }
+
+    var collectionView: UInt64 {
+        guard !self.regions.table.records.isEmpty else { return self.regionView }
+        return self.regions.remotes.reduce(self.regionView &+ self.regions.table.hash) { $0 &+ ($1.view?.hash ?? 0) }
+    }
+
+    /// Whether the owners of all regions are known, and no other region listens to a member that was removed here.
+    private var areRegionsSettled: Bool {
+        self.regions.table == self.regions.staged && self.regions.remotes.allSatisfy { $0.ring != nil }
+            && self.regions.own.map { self.ringChange.banned.allSatisfy($0.banned.contains) } ?? true
+    }
+
+    var mayCollect: Bool {
+        self.isRingSettled && self.ringChange.staged == self.ringChange.state && self.hasHandedOver
+            && !self.healing.mustRebuild && !self.draining && !self.isBanned && self.trees.options.isOn
+            && self.areRegionsSettled
+            && !self.ring.members.contains { self.isPeerRebuilding($0.node) }
+    }
+
+    func isRemote(_ node: NodeID) -> Bool { self.remoteNodes.contains(node) }
+
+    mutating func offer(_ entry: ListedObject) -> RoundEntry? {
+        guard let digest = entry.digest, let siblings = try? Siblings(encoded: entry.record) else { return nil }
+        let name = entry.name
+        let isDropped = siblings.isDroppable
+        guard isDropped || self.mergesByRules(in: name.bucket) else {
+            // Its bucket shows siblings again.
+            if self.hasAdopted(.merging), entry.hasExpiry {
+                self.expiry.requestsInFlight += 1
+                let moment = self.believesExpiries(of: siblings) ? self.collectedBefore(self.now) : .ended
+                let tag = self.diskTag(.expiry(.collect(name)))
+                self.store(.collect(tag, name, expiredBefore: moment))
+            }
+            return nil
+        }
+        // A joining write aborts a `WATCH`, so mere hidden numbers wait longer.
+        let hasOnlyHidden = !isDropped && siblings.versions.count == 1
+        guard siblings.hasRested(at: hasOnlyHidden ? self.collectedBefore(self.now) : self.now.wall),
+            self.believesExpiries(of: siblings)
+        else { return nil }
+        if isDropped { self.noteRemovable(siblings) }
+        // Who watches a missing key knows its context, and no more.
+        let mark =
+            isDropped ? RecordDigest(of: Siblings(context: siblings.context, sorted: []).encoded, name: name) : digest
+        return RoundEntry(
+            name: name, digest: digest, mark: TombstoneMark(token: name.token, digest: mark.rawValue),
+            isDropped: isDropped)
+    }
+
+    mutating func tryToJoinSiblings(of entry: RoundEntry, isLedHere: Bool) -> Bool {
+        // Only one region joins, or the results would be siblings again.
+        let home = self.buckets.table.properties(of: entry.name.bucket)?.home
+        guard home.map({ $0.region == self.regions.name }) ?? isLedHere,
+            self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me
+        else { return false }
+        let id = RequestID(client: entry.digest.rawValue, sequence: self.transactions.nextTag())
+        self.begin(.settle(entry.digest), id, entry.name, .nobody, timeout: Self.waitMost)
+        return true
+    }
+
+    mutating func noteRemoved(_ tombstone: ListedTombstone) {
+        self.trees.forest.onChange(tombstone.name.token, old: tombstone.digest?.rawValue, new: nil)
+    }
+
+    mutating func sendToOtherRegions(_ names: [ObjectName]) {
+        for remote in self.regions.remotes { self.sendDiffering(names, to: remote.record.name) }
+    }
+}
