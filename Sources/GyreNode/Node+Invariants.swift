@@ -14,6 +14,7 @@ extension Node {
             try self.checkRegionInvariants()
             try self.cuts.checkInvariants()
             try self.handoff.checkInvariants()
+            try self.trees.checkInvariants()
             try self.tombstones.checkInvariants()
             return nil
         } catch {

@@ -70,7 +70,7 @@ package struct Node: ~Copyable {
     var expiry = ExpiryScan()
     var notices = ExpiryNotices()
     let handoff: HintedHandoff<Node>
-    var trees: TreeState
+    let trees: MerkleTrees<Node>
     var usage: UsageState
     var healing: Healing
     let cuts: BackupCuts<Node>
@@ -166,7 +166,7 @@ package struct Node: ~Copyable {
         self.healing = Healing(
             life: life, budget: options.exchange.bytesPerSecond / 10,
             mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
-        self.trees = TreeState(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
+        self.trees = MerkleTrees(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.usage = UsageState(shape: shape)
         self.authors = AuthorState(seed: authorSeed ^ ownLife)
         self.cuts = BackupCuts(life: ownLife)
@@ -407,8 +407,7 @@ package struct Node: ~Copyable {
         self.clocks.watch.look(at: self.now)
         self.tellClocks()
         self.reportTimeDispute()
-        self.trees.burstUntil = self.now.instant.advanced(by: self.options.tickInterval / 2)
-        self.continueScan()
+        self.trees.onTick(&self)
         self.continueRounds(random: &random)
         self.continueRebuild()
         self.continueRepairs()

@@ -66,13 +66,10 @@ extension Node {
         if tuning.holdsFormat != former.holdsFormat {
             self.withMembership { membership, _, out in membership.holdFormat(tuning.holdsFormat, into: &out) }
         }
-        self.trees.options = self.options.trees
         let now = self.now.instant
+        self.trees.tune(self.options.trees, at: now)
         if self.options.exchange.interval != former.exchange.interval {
             self.healing.roundAt = min(self.healing.roundAt, now)
-        }
-        if self.options.trees.scrubPeriod != former.trees.scrubPeriod {
-            self.trees.scrubAt = min(self.trees.scrubAt, now)
         }
         guard self.options.pace != former.pace else { return }
         self.healing.budget = 0

@@ -9,7 +9,7 @@ import NIOCore
 extension Node {
     /// Begins an exchange; nil when the own tree is not built.
     mutating func beginExchange(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose) -> Bool {
-        guard let root = self.trees.forest.root(of: partition) else { return false }
+        guard let root = self.trees.root(of: partition) else { return false }
         // What only counts, only sends or looks at one bucket compares; everything else is welcome to all that the peer has.
         var copyLeavesMax: Int?
         if !purpose.isHandover, !purpose.closesFloor, purpose.region == nil, !(purpose.repair?.isDry ?? false),
@@ -18,7 +18,7 @@ extension Node {
             copyLeavesMax = self.isFirstFetch(partition, for: purpose) ? Self.firstFetchLeavesMax : 0
         }
         var machine = ExchangeMachine(
-            shape: self.trees.forest.shape, partition: partition, copyLeavesMax: copyLeavesMax)
+            shape: self.trees.shape, partition: partition, copyLeavesMax: copyLeavesMax)
         if purpose.region != nil { machine.gapMax = 8 }
         let index = self.healing.exchanges.place(
             ExchangeOperation(

@@ -1,117 +1,167 @@
 import GyreBase
-import GyreMembership
 import GyreMerkle
 import GyreStorage
 import NIOCore
 
-/// The hash trees: following every change, building what a crash took, reading everything through now and then
-/// (docs/internals/repair.md#merkle-trees).
-extension Node {
-    /// A write changed the record of an object here. Told in the order in which the store changed.
-    mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {
-        guard let change else { return }
-        if self.notices.reportsStored, change.effect != .ballotOnly { self.reportStored(change, of: name) }
-        guard self.trees.options.isOn else { return }
-        // A node on its way out must look once more at a partition that it has seen empty.
-        if self.membership.me.state == .leaving { self.ringChange.cleanCount = 0 }
-        if !self.ringChange.handovers.isEmpty { self.ringChange.spoilHandover(of: self.leaf(of: name.token).partition) }
-        if change.life != .same { self.trees.buckets.onChange(name, lives: change.life == .begun) }
-        self.usage.table.onChange(change, of: name)
+/// What the Merkle trees need from their node.
+protocol TreeHost: NodeContext, ~Copyable {
+    /// Where a scan should continue in order to complete the key counts; nil if they are complete.
+    func nextUncountedLeaf(skipping damaged: Set<Int>) -> LeafID?
+    /// Takes the objects that a scan has found into the key counts.
+    mutating func countKeys(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, treeWasWrong: Bool)
+    mutating func noteDamagedStore()
+    mutating func beginHeal(_ name: ObjectName)
+}
+
+/// The Merkle trees of a node's store (docs/internals/repair.md#merkle-trees).
+///
+/// The trees follow every change. One scan at a time rebuilds them after a crash, corrects a leaf, or scrubs the store.
+final class MerkleTrees<Host: TreeHost & ~Copyable> {
+    private(set) var forest: MerkleForest
+    /// The leaves in which each bucket has keys. It follows the same changes and scans as the trees.
+    private(set) var buckets: BucketLeaves
+    private var options: TreeOptions
+    private var scan: TreeScan?
+    /// The earliest time for the next scan.
+    private var nextAt = Instant.start
+    /// Until then, scans that build trees follow each other without waiting for a tick.
+    private var burstUntil = Instant.start
+    /// The earliest time for the next scan of the scrub.
+    private var scrubAt = Instant.start
+    /// Where the scrub continues.
+    private var scrubbed = LeafID(partition: 0, leaf: 0)
+    /// Whether the disk's expiry index is incomplete. The scrub completes it, and runs at full speed until then.
+    private var lacksEndings = false
+    /// The most objects in the next scan.
+    private var countMax: Int
+    /// All partitions before this one are built or damaged.
+    private var buildCursor = 0
+    /// The leaves that must be rebuilt.
+    private var suspects: [LeafID] = []
+    /// The partitions in which a scan has met damage. They are not scanned again until the node restarts.
+    private var damaged: Set<Int> = []
+
+    init(options: TreeOptions, shape: MerkleShape, salt: MerkleSalt) {
+        self.options = options
+        self.forest = MerkleForest(shape: shape, salt: salt)
+        self.buckets = BucketLeaves(shape: shape)
+        self.countMax = options.scanCountMax
+    }
+
+    // MARK: - Queries
+
+    var shape: MerkleShape { self.forest.shape }
+
+    /// The root hash of a partition; nil while its tree is being built.
+    func root(of partition: Int) -> UInt64? { self.forest.root(of: partition) }
+
+    func isDamaged(_ partition: Int) -> Bool { self.damaged.contains(partition) }
+
+    func leaf(of token: Token) -> LeafID {
+        LeafID(partition: self.shape.partition(of: token), leaf: self.shape.leaf(of: token))
+    }
+
+    func checkInvariants() throws(InvariantViolation) {
+        try require(self.suspects.count <= self.options.suspectsMax, "too many leaves wait to be rebuilt")
+        try require(self.countMax >= self.options.scanCountMax, "a scan is limited to less than a page")
+        guard !self.damaged.isEmpty else { return }
+        try require(!self.suspects.contains { self.isDamaged($0.partition) }, "a damaged partition waits for a scan")
+    }
+
+    // MARK: - Changes
+
+    /// Follows a change of a record. Changes must be applied in the order in which the store made them.
+    func apply(_ change: RecordChange, of name: ObjectName) {
+        if change.life != .same { self.buckets.onChange(name, lives: change.life == .begun) }
         switch change.before {
-        case .absent: self.trees.forest.onChange(name.token, old: nil, new: change.after.rawValue)
-        case .record(let old):
-            self.trees.forest.onChange(name.token, old: old.rawValue, new: change.after.rawValue)
-        case .unreadable:
-            // Nobody knows any more what the tree counts for it.
-            self.trees.suspect(self.leaf(of: name.token))
+        case .absent: self.forest.onChange(name.token, old: nil, new: change.after.rawValue)
+        case .record(let old): self.forest.onChange(name.token, old: old.rawValue, new: change.after.rawValue)
+        // The digest that the tree has counted for the record is unknown.
+        case .unreadable: self.suspect(self.leaf(of: name.token))
         }
     }
 
-    /// How many partitions have a whole hash tree, of Q; the disk is still being read for the others.
-    package var treesBuilt: Int {
-        (0..<self.options.partitionCount).count { self.trees.forest.isReady($0) }
+    /// Follows the removal of a record. Its digest is nil if it was unreadable.
+    func applyRemoval(of name: ObjectName, digest: RecordDigest?) {
+        guard let digest else { return self.suspect(self.leaf(of: name.token)) }
+        self.forest.onChange(name.token, old: digest.rawValue, new: nil)
     }
 
-    /// The leaf that a token lies in.
-    func leaf(of token: Token) -> LeafID {
-        let shape = self.trees.forest.shape
-        return LeafID(partition: shape.partition(of: token), leaf: shape.leaf(of: token))
+    /// All objects of a partition have been removed.
+    func noteEmptied(_ partition: Int) { self.buckets.markEmpty(partition) }
+
+    /// Takes new options. A pause that was computed for another scrub period ends.
+    func tune(_ options: TreeOptions, at now: Instant) {
+        if options.scrubPeriod != self.options.scrubPeriod { self.scrubAt = min(self.scrubAt, now) }
+        self.options = options
     }
 
-    /// What the disk kept over a clean stop, or what a new one holds.
-    mutating func recoverTrees(_ recovered: RecoveredState) {
-        self.trees.lacksEndings = !recovered.hasEndings
+    // MARK: - Checkpoints
+
+    /// Reads the trees that the disk has kept over a clean stop. Scans rebuild whatever is missing or unreadable.
+    func recover(_ recovered: RecoveredState, _ host: inout Host) {
+        self.lacksEndings = !recovered.hasEndings
         if !recovered.holdsObjects {
-            self.trees.buckets.markEmpty()
-            for partition in 0..<self.options.partitionCount { self.usage.table.set(partition) }
-            return self.trees.forest.markEmpty()
+            self.buckets.markEmpty()
+            return self.forest.markEmpty()
         }
         for checkpoint in recovered.trees {
-            // One that cannot be read is built anew.
-            if (try? self.trees.forest.readCheckpoint(checkpoint)) == nil { self.counters.checkpointsRefused += 1 }
+            if (try? self.forest.readCheckpoint(checkpoint)) == nil { host.counters.checkpointsRefused += 1 }
         }
-        let forest = self.trees.forest
-        // What they do not say is found by scans.
-        if let document = recovered.bucketLeaves { try? self.trees.buckets.read(document) { forest.root(of: $0) } }
-        if let document = recovered.usage { try? self.usage.table.read(document) { forest.root(of: $0) } }
+        if let document = recovered.bucketLeaves { try? self.buckets.read(document) { self.root(of: $0) } }
     }
 
-    /// Writes the trees down for the next life; only right when nothing is written afterwards.
-    mutating func checkpointTrees() {
-        guard self.trees.options.isOn else { return }
-        var checkpoints: [ByteBuffer] = []
-        for partition in 0..<self.trees.forest.shape.partitionCount {
-            if let checkpoint = self.trees.forest.checkpoint(of: partition) { checkpoints.append(checkpoint) }
-        }
-        let tag = self.diskTag(.note)
-        self.store(.checkpoint(tag, trees: checkpoints))
-        self.checkpointUsage()
-        let forest = self.trees.forest
-        if let document = self.trees.buckets.document(root: { forest.root(of: $0) }) {
-            let tag = self.diskTag(.note)
-            self.store(.keep(tag, document: .bucketLeaves, document))
-        }
+    /// The checkpoints of the complete trees. They are valid only if nothing is written afterward.
+    var checkpoints: [ByteBuffer] { (0..<self.shape.partitionCount).compactMap { self.forest.checkpoint(of: $0) } }
+
+    // MARK: - Scans
+
+    /// Begins the next scan, if one is due. Called with every tick.
+    func onTick(_ host: inout Host) {
+        self.burstUntil = host.now.instant.advanced(by: host.options.tickInterval / 2)
+        self.continueScan(&host)
+    }
+
+    /// A scan for a partition whose key counts are unknown; nil if none is due.
+    private func countingScan(_ host: borrowing Host) -> TreeScan? {
+        guard self.options.isOn, self.scan == nil, host.now.instant >= self.nextAt,
+            let next = host.nextUncountedLeaf(skipping: self.damaged)
+        else { return nil }
+        let leaves = next.leaf..<MerkleShape.leavesPerPartition
+        return TreeScan(purpose: .buckets, partition: next.partition, leaves: leaves, began: host.now.instant)
     }
 
     /// Begins the next scan, if one is due.
-    mutating func continueScan() {
-        guard let scan = self.trees.nextScan(at: self.now.instant) ?? self.usageScan() else { return }
-        self.trees.scan = scan
-        let tokens = self.trees.forest.shape.tokens(of: scan.partition, leaves: scan.leaves)
+    private func continueScan(_ host: inout Host) {
+        guard let scan = self.nextScan(at: host.now.instant) ?? self.countingScan(host) else { return }
+        self.scan = scan
+        let tokens = self.forest.shape.tokens(of: scan.partition, leaves: scan.leaves)
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
-        range.countMax = self.trees.countMax
+        range.countMax = self.countMax
         range.bytesMax = .max
         range.isOrdered = true
-        let tag = self.diskTag(.trees(.scan))
-        self.store(.list(tag, range))
+        let tag = host.diskTag(.treeScan)
+        host.store(.list(tag, range))
     }
 
-    /// The disk has answered.
-    mutating func onTreeWork(_ work: TreeWork, _ outcome: StorageOutcome) {
-        switch work {
-        case .scan: self.onScanned(outcome)
-        case .expired: self.onExpiredCounted(outcome)
-        }
-    }
-
-    private mutating func onScanned(_ outcome: StorageOutcome) {
-        guard let scan = self.trees.scan else { return }
-        self.trees.scan = nil
+    func onScanned(_ outcome: StorageOutcome, _ host: inout Host) {
+        guard let scan = self.scan else { return }
+        self.scan = nil
         guard case .listed(let page) = outcome else {
-            self.disk.isDamaged = true
-            return self.trees.markDamaged(scan.partition)
+            host.noteDamagedStore()
+            return self.markDamaged(scan.partition)
         }
-        let shape = self.trees.forest.shape
+        let shape = self.forest.shape
         var leaves = scan.leaves
         if !page.isComplete, let last = page.entries.last {
             // The last leaf may go on behind the page, so it belongs to the next scan.
             leaves = leaves.lowerBound..<shape.leaf(of: last.name.token)
         }
         guard !leaves.isEmpty else {
-            self.trees.countMax *= 2
-            return self.continueScan()
+            self.countMax *= 2
+            return self.continueScan(&host)
         }
-        self.trees.countMax = self.trees.options.scanCountMax
+        self.countMax = self.options.scanCountMax
         var objects: [ScannedObject] = []
         objects.reserveCapacity(page.entries.count)
         var living: [ObjectName] = []
@@ -119,29 +169,140 @@ extension Node {
             if let digest = entry.digest {
                 objects.append(ScannedObject(token: entry.name.token, digest: digest.rawValue))
             } else {
-                self.beginHeal(entry.name)
+                host.beginHeal(entry.name)
             }
             if entry.lives { living.append(entry.name) }
         }
-        let corrected = self.trees.take(scan, leaves: leaves, objects, living: living, at: self.now.instant)
-        self.counters.leavesCorrected += UInt64(corrected)
-        if corrected > 0 { self.usage.table.forget(scan.partition) }
-        self.usage.table.onScanned(scan.partition, leaves: leaves, page.entries)
-        self.counters.objectsScanned += UInt64(objects.count)
-        let isScrubbed = scan.purpose == .scrub && self.trees.scrubbed == LeafID(partition: 0, leaf: 0)
-        if isScrubbed, self.trees.lacksEndings { self.noteEndings() }
-        let isAwaited = scan.purpose != .scrub && scan.purpose != .leaf || self.trees.lacksEndings
-        if isAwaited, self.now.instant < self.trees.burstUntil {
-            return self.continueScan()
+        let corrected = self.take(scan, leaves: leaves, objects, living: living, at: host.now.instant)
+        host.counters.leavesCorrected += UInt64(corrected)
+        host.countKeys(page.entries, in: scan.partition, leaves: leaves, treeWasWrong: corrected > 0)
+        host.counters.objectsScanned += UInt64(objects.count)
+        let isScrubbed = scan.purpose == .scrub && self.scrubbed == LeafID(partition: 0, leaf: 0)
+        if isScrubbed, self.lacksEndings { self.noteEndings(&host) }
+        let isAwaited = scan.purpose != .scrub && scan.purpose != .leaf || self.lacksEndings
+        if isAwaited, host.now.instant < self.burstUntil {
+            return self.continueScan(&host)
         }
         // Scans hold the writer up, so they may take half of the time at most.
-        self.trees.nextAt = self.now.instant.advanced(by: self.now.instant.since(scan.began))
+        self.nextAt = host.now.instant.advanced(by: host.now.instant.since(scan.began))
     }
 
     /// Every object was listed in this life, so the disk's index is complete.
-    private mutating func noteEndings() {
-        self.trees.lacksEndings = false
-        let tag = self.diskTag(.note)
-        self.store(.keep(tag, document: .endings, ByteBuffer()))
+    private func noteEndings(_ host: inout Host) {
+        self.lacksEndings = false
+        host.store(ByteBuffer(), as: .endings)
+    }
+
+    /// Whether all trees are built, and all buckets found, except in damaged partitions.
+    var isReady: Bool { self.buildCursor >= self.forest.shape.partitionCount }
+
+    /// A copy of the trees without those that may be wrong. It shares their storage until they change.
+    var reliableForest: MerkleForest {
+        guard self.options.isOn, self.suspects.count < self.options.suspectsMax else {
+            return MerkleForest(shape: self.forest.shape, salt: self.forest.salt)
+        }
+        var forest = self.forest
+        for suspect in self.suspects { forest.drop(suspect.partition) }
+        for partition in self.damaged.sorted() { forest.drop(partition) }
+        return forest
+    }
+
+    /// Notes that a leaf must be built anew.
+    func suspect(_ leaf: LeafID) {
+        guard self.suspects.count < self.options.suspectsMax, !self.suspects.contains(leaf),
+            !self.damaged.contains(leaf.partition)
+        else { return }
+        self.suspects.append(leaf)
+    }
+
+    /// Stops scanning a partition. Its tree is neither completed nor corrected.
+    private func markDamaged(_ partition: Int) {
+        self.damaged.insert(partition)
+        self.suspects.removeAll { $0.partition == partition }
+        // The scrub can no longer complete the expiry index, so it must not record that it has.
+        self.lacksEndings = false
+    }
+
+    /// What to scan next; nil when nothing is due.
+    private func nextScan(at now: Instant) -> TreeScan? {
+        guard self.options.isOn, self.scan == nil, now >= self.nextAt else { return nil }
+        if let suspect = self.suspects.first, self.forest.isReady(suspect.partition) {
+            return TreeScan(
+                purpose: .leaf, partition: suspect.partition, leaves: suspect.leaf..<suspect.leaf + 1, began: now)
+        }
+        let all = MerkleShape.leavesPerPartition
+        while !self.isReady {
+            if self.damaged.contains(self.buildCursor) {
+                self.buildCursor += 1
+                continue
+            }
+            switch self.forest.state(of: self.buildCursor) {
+            case .ready:
+                guard let leaf = self.buckets.nextLeaf(of: self.buildCursor) else {
+                    self.buildCursor += 1
+                    continue
+                }
+                return TreeScan(purpose: .buckets, partition: self.buildCursor, leaves: leaf..<all, began: now)
+            case .unbuilt:
+                self.forest.beginBuild(self.buildCursor)
+                self.buckets.beginBuild(self.buildCursor)
+                return TreeScan(purpose: .build, partition: self.buildCursor, leaves: 0..<all, began: now)
+            case .building(let leaf):
+                return TreeScan(purpose: .build, partition: self.buildCursor, leaves: leaf..<all, began: now)
+            }
+        }
+        guard now >= self.scrubAt else { return nil }
+        if self.damaged.contains(self.scrubbed.partition) {
+            self.advanceScrub(by: all - self.scrubbed.leaf, at: now)
+            return nil
+        }
+        return TreeScan(
+            purpose: .scrub, partition: self.scrubbed.partition, leaves: self.scrubbed.leaf..<all, began: now)
+    }
+
+    /// Takes in what a scan found, which covers `leaves`; returns how many leaves were wrong.
+    private func take(
+        _ scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject], living: [ObjectName], at now: Instant
+    ) -> Int {
+        self.buckets.onScanned(scan.partition, leaves: leaves, living: living)
+        // The scan takes its place among the writes, so the forest cannot refuse it; what it refuses stays as it was.
+        var corrected = 0
+        switch scan.purpose {
+        case .build:
+            try? self.forest.onScanned(scan.partition, leaves: leaves, objects: objects)
+        case .leaf:
+            self.suspects.removeAll { $0 == LeafID(partition: scan.partition, leaf: leaves.lowerBound) }
+            corrected = self.compare(scan.partition, leaves, objects)
+        case .buckets:
+            corrected = self.compare(scan.partition, leaves, objects)
+        case .scrub:
+            corrected = self.compare(scan.partition, leaves, objects)
+            self.advanceScrub(by: leaves.count, at: now)
+        }
+        return corrected
+    }
+
+    private func compare(_ partition: Int, _ leaves: Range<Int>, _ objects: [ScannedObject]) -> Int {
+        var corrected = 0
+        var rest = objects[...]
+        for leaf in leaves {
+            let here = rest.prefix { self.forest.shape.leaf(of: $0.token) == leaf }
+            rest = rest.dropFirst(here.count)
+            if (try? self.forest.rebuildLeaf(partition, leaf: leaf, objects: Array(here))) == true { corrected += 1 }
+        }
+        return corrected
+    }
+
+    private func advanceScrub(by leaves: Int, at now: Instant) {
+        let all = Int64(self.forest.shape.partitionCount * MerkleShape.leavesPerPartition)
+        let pause = TimeSpan(nanoseconds: self.options.scrubPeriod.nanoseconds / all * Int64(leaves))
+        self.scrubAt = self.lacksEndings ? now : now.advanced(by: pause)
+        let next = self.scrubbed.leaf + leaves
+        if next < MerkleShape.leavesPerPartition {
+            self.scrubbed = LeafID(partition: self.scrubbed.partition, leaf: next)
+        } else {
+            let partition = (self.scrubbed.partition + 1) % self.forest.shape.partitionCount
+            self.scrubbed = LeafID(partition: partition, leaf: 0)
+        }
     }
 }

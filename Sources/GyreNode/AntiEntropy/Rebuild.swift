@@ -30,7 +30,7 @@ extension Node {
     func isRebuilding(_ token: Token) -> Bool {
         guard self.healing.mustRebuild else { return false }
         guard let rebuild = self.healing.rebuild else { return true }
-        return rebuild.waiting[self.trees.forest.shape.partition(of: token)] != nil
+        return rebuild.waiting[self.trees.shape.partition(of: token)] != nil
     }
 
     /// Begins to rebuild once the ring is known, and plans anew when a newer ring is heard of or somebody is banned: whom the

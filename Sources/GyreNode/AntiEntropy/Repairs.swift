@@ -21,7 +21,7 @@ extension Node {
 
     /// Begins the next exchanges of the rounds that are always going on.
     mutating func continueRounds(random: inout SeededRandom) {
-        guard self.trees.options.isOn, self.options.exchange.hasRounds, self.now.instant >= self.healing.roundAt,
+        guard self.options.trees.isOn, self.options.exchange.hasRounds, self.now.instant >= self.healing.roundAt,
             !self.ring.members.isEmpty, !self.draining, !self.healing.mustRebuild
         else {
             return
@@ -65,7 +65,7 @@ extension Node {
         if let node = request.node, !self.ring.members.contains(where: { $0.node == node }) {
             return self.answer(target, .failed(.badRequest("node \(self.nameOf(node)) does not own any partitions")))
         }
-        guard self.trees.options.isOn else {
+        guard self.options.trees.isOn else {
             return self.answer(target, .failed(.badRequest("cannot repair: Merkle trees are disabled on this node")))
         }
         if !self.healing.repairRuns.contains(where: { $0.request.id == request.id }) {
@@ -178,7 +178,7 @@ extension Node {
     private var sumOfRoots: UInt64 {
         var sum: UInt64 = 0
         for partition in 0..<self.options.partitionCount {
-            sum = sum &+ StableHash.xxh3(self.trees.forest.root(of: partition) ?? 0, seed: UInt64(partition))
+            sum = sum &+ StableHash.xxh3(self.trees.root(of: partition) ?? 0, seed: UInt64(partition))
         }
         return sum
     }
@@ -232,7 +232,7 @@ extension Node {
             } else if self.beginExchange(pair.partition, with: pair.peer, for: purpose) {
                 self.healing.plans[index].active += 1
                 if purpose.isRingChange { self.visit(.comparisonBegun) }
-            } else if !purpose.isVital, self.trees.damaged.contains(pair.partition) {
+            } else if !purpose.isVital, self.trees.isDamaged(pair.partition) {
                 self.healing.plans[index].counts.failed += 1
             } else {
                 return self.postpone(index, pair)

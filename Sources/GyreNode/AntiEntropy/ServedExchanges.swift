@@ -22,7 +22,7 @@ extension Node {
 
     /// A client wants to know what this node holds.
     mutating func onCompare(_ partition: Int, _ question: ExchangeQuestion, _ target: ReplyTarget) {
-        let shape = self.trees.forest.shape
+        let shape = self.trees.shape
         guard partition < shape.partitionCount else {
             return self.answer(
                 target,
@@ -44,7 +44,7 @@ extension Node {
 
     /// The first question about a partition waits for the transactions in it.
     mutating func admit(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker) {
-        let shape = self.trees.forest.shape
+        let shape = self.trees.shape
         switch question {
         case .root where partition < shape.partitionCount, .gatedRoot where partition < shape.partitionCount,
             .objects(_, _, nil) where partition < shape.partitionCount:
@@ -70,7 +70,7 @@ extension Node {
             case .inners(let words): self.answer(asker, .inners(words))
             case .notReady:
                 // A peer would keep waiting for a tree that cannot be built.
-                if case .node = asker, self.trees.damaged.contains(partition) { return self.answer(asker, .overloaded) }
+                if case .node = asker, self.trees.isDamaged(partition) { return self.answer(asker, .overloaded) }
                 self.answer(asker, .notReady)
             }
         case .leaves(let mask):

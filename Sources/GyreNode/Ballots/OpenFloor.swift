@@ -44,7 +44,7 @@ extension Node {
         floor.plan = (purpose, self.ringChange.generation)
         floor.waiting = waiting
         self.ballots.openFloor = waiting.isEmpty ? nil : floor
-        guard !waiting.isEmpty, self.trees.options.isOn, self.options.exchange.comparesMissedWrites else { return }
+        guard !waiting.isEmpty, self.options.trees.isOn, self.options.exchange.comparesMissedWrites else { return }
         let pairs = self.roundsOfPairs(waiting, ownersMost: waiting.values.map(\.count).max() ?? 0)
         self.healing.plans.append(
             ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: pairs, patientUntil: .distantFuture))

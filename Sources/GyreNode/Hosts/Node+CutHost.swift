@@ -6,7 +6,7 @@ import GyreStorage
 
 extension Node: CutHost {
     var canTakeCut: Bool { !self.isNoMember && !self.healing.mustRebuild && !self.isStalled }
-    var merkleShape: MerkleShape { self.trees.forest.shape }
+    var merkleShape: MerkleShape { self.trees.shape }
     var reliableForest: MerkleForest { self.trees.reliableForest }
 
     var stableRing: CutMessage.RingStamp? {

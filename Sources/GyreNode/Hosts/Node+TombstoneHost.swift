@@ -43,7 +43,7 @@ extension Node: TombstoneHost {
 
     var mayCollect: Bool {
         self.isRingSettled && self.ringChange.staged == self.ringChange.state && self.hasHandedOver
-            && !self.healing.mustRebuild && !self.draining && !self.isBanned && self.trees.options.isOn
+            && !self.healing.mustRebuild && !self.draining && !self.isBanned && self.options.trees.isOn
             && self.areRegionsSettled
             && !self.ring.members.contains { self.isPeerRebuilding($0.node) }
     }
@@ -90,7 +90,7 @@ extension Node: TombstoneHost {
     }
 
     mutating func noteRemoved(_ tombstone: ListedTombstone) {
-        self.trees.forest.onChange(tombstone.name.token, old: tombstone.digest?.rawValue, new: nil)
+        self.trees.applyRemoval(of: tombstone.name, digest: tombstone.digest)
     }
 
     mutating func sendToOtherRegions(_ names: [ObjectName]) {

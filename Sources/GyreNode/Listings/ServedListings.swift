@@ -37,7 +37,7 @@ extension Node {
     private func runs(for question: ListQuestion) -> (runs: [ClosedRange<Token>], next: Token?) {
         switch question.scope {
         case .living:
-            guard let bucket = question.bucket, self.trees.options.isOn else { break }
+            guard let bucket = question.bucket, self.options.trees.isOn else { break }
             return self.trees.buckets.runs(
                 of: bucket, from: question.from.first, through: question.last, leavesMax: Self.pageMax)
         case .groups(let groups): return (groups.map { $0.first...$0.last }, nil)

@@ -143,7 +143,7 @@ extension Node {
     private mutating func continuePass(with remote: RemoteRegion) {
         // Records that were given up in other partitions must not wait for owners that are down.
         if remote.comparison.pass?.isIncomplete == true {
-            let shape = self.trees.forest.shape
+            let shape = self.trees.shape
             let canContinue = remote.comparison.rest.contains {
                 remote.route(shape.tokens(of: $0).lowerBound, rank: 0) != nil
             }
@@ -174,9 +174,9 @@ extension Node {
 
     /// Owners of the same rank compare, so that what W disks have here is looked for on as many there. False where it cannot begin.
     private mutating func compare(_ partition: Int, with remote: RemoteRegion, isDue: Bool) -> Bool {
-        guard let rank = self.rank(in: partition), self.trees.forest.root(of: partition) != 0 else { return true }
+        guard let rank = self.rank(in: partition), self.trees.root(of: partition) != 0 else { return true }
         guard
-            let peer = remote.route(self.trees.forest.shape.tokens(of: partition).lowerBound, rank: rank)?.hello?.node,
+            let peer = remote.route(self.trees.shape.tokens(of: partition).lowerBound, rank: rank)?.hello?.node,
             self.beginExchange(partition, with: peer, for: .region(remote.record.name, isDue: isDue))
         else { return false }
         remote.comparison.active += 1
@@ -210,7 +210,7 @@ extension Node {
         switch question {
         case .root, .gatedRoot, .leaves, .keys:
             guard partition < self.options.partitionCount, self.rank(in: partition) != nil,
-                !self.isRebuilding(self.trees.forest.shape.tokens(of: partition).lowerBound)
+                !self.isRebuilding(self.trees.shape.tokens(of: partition).lowerBound)
             else { return self.say(node, .exchanged(tag: tag, step: step, .overloaded)) }
             self.answer(question, of: partition, .node(node, tag: tag, step: step))
         case .records, .objects, .merge, .suspect: self.counters.malformedMessages += 1

@@ -263,7 +263,7 @@ extension Node {
         return (0..<self.options.partitionCount).count { index in
             !self.ring.owners(of: PartitionID(index: index)).contains(self.me)
                 && !(self.otherRing?.owners(of: PartitionID(index: index)).contains(self.me) ?? false)
-                && (self.trees.forest.root(of: index) ?? 0) != 0
+                && (self.trees.root(of: index) ?? 0) != 0
         }
     }
 }

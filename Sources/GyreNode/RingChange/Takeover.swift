@@ -90,7 +90,7 @@ extension Node {
     private var deadNamesake: NodeID? {
         let me = self.membership.me
         guard self.ringChange.state.version > 0, me.state == .normal, !me.isHeld, me.placeTaken == nil,
-            self.trees.options.isOn, !self.draining,
+            self.options.trees.isOn, !self.draining,
             !self.ringChange.state.participants.contains(self.me)
         else { return nil }
         let owners = self.baseOwners.map(\.node)

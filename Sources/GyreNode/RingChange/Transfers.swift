@@ -29,7 +29,7 @@ extension Node {
     mutating func continueSync() {
         let state = self.ringChange.state
         guard state.next != nil, state.stage(of: self.me) == .knows, self.ringChange.hasReached(.knows, state),
-            self.trees.options.isOn, let plan = self.syncPlan, self.ringChange.sync?.plan != plan,
+            self.options.trees.isOn, let plan = self.syncPlan, self.ringChange.sync?.plan != plan,
             let next = self.ringChange.nextRing
         else { return }
         self.healing.plans.removeAll { $0.purpose.isRingChange }
@@ -95,7 +95,7 @@ extension Node {
     /// Looks for partitions that are here and belong to others, and brings those that were found further.
     mutating func continueHandovers() {
         let state = self.ringChange.state
-        guard state.version > 0, self.trees.options.isOn, !self.ring.members.isEmpty, !self.draining else { return }
+        guard state.version > 0, self.options.trees.isOn, !self.ring.members.isEmpty, !self.draining else { return }
         guard state.next == nil, self.ringChange.staged == state else {
             // The owners are about to be others.
             self.ringChange.handovers.removeAll { !$0.isRemoving }
@@ -120,7 +120,7 @@ extension Node {
                 self.ringChange.cleanCount += 1
                 continue
             }
-            guard let root = self.trees.forest.root(of: index) else {
+            guard let root = self.trees.root(of: index) else {
                 self.ringChange.cleanCount = 0
                 continue
             }
@@ -185,7 +185,7 @@ extension Node {
         self.ringChange.handovers[index].isRemoving = true
         self.ringChange.handovers[index].pageAt = self.now.instant
         let partition = self.ringChange.handovers[index].partition
-        let tokens = self.trees.forest.shape.tokens(of: partition)
+        let tokens = self.trees.shape.tokens(of: partition)
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
         range.after = self.ringChange.handovers[index].removedUpTo
         range.countMax = self.options.ringChange.removeMax
@@ -225,7 +225,7 @@ extension Node {
                 return self.listForRemoval(index)
             }
             self.visit(.partitionHandedOver)
-            self.trees.buckets.markEmpty(partition)
+            self.trees.noteEmptied(partition)
             self.usage.table.set(partition)
             self.ringChange.handovers.remove(at: index)
             return
@@ -245,11 +245,7 @@ extension Node {
         self.usage.table.forget(partition)
         for (object, isGone) in zip(objects, gone) where isGone {
             self.counters.objectsRemoved += 1
-            if let digest = object.digest {
-                self.trees.forest.onChange(object.name.token, old: digest.rawValue, new: nil)
-            } else {
-                self.trees.suspect(self.leaf(of: object.name.token))
-            }
+            self.trees.applyRemoval(of: object.name, digest: object.digest)
         }
         guard let index = self.removal(of: partition) else { return }
         self.ringChange.handovers[index].removedUpTo = objects.last?.name

@@ -32,7 +32,7 @@ struct ExplainOperation {
 extension Node {
     /// A client wants to know all about an object.
     mutating func startExplain(_ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan) {
-        let leaf = self.leaf(of: name.token)
+        let leaf = self.trees.leaf(of: name.token)
         let replicas = self.replicaSet(of: name.token, isSloppy: self.allowsFallbacks(in: name.bucket), isRead: true)
         let owners = Array(replicas.owners)
         let others = self.peers.reachable.filter { !owners.contains($0) }
@@ -69,7 +69,7 @@ extension Node {
             return
         }
         var inspection = Inspection()
-        let leaf = self.leaf(of: name.token)
+        let leaf = self.trees.leaf(of: name.token)
         inspection.leaf = self.trees.forest.tree(of: leaf.partition)?.leaf(leaf.leaf)
         let owners = self.ring.members.isEmpty ? [] : self.ring.owners(of: self.ring.partition(of: name.token))
         let targets = owners.filter { $0 != self.me && self.handoff.hasHints(for: $0) }

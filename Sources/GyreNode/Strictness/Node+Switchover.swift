@@ -157,7 +157,7 @@ extension Node {
         for step in 0..<count {
             let partition = (first + step) % count
             let owners = self.ring.owners(of: PartitionID(index: partition))
-            guard owners.contains(self.me), self.trees.forest.root(of: partition) != 0 else { continue }
+            guard owners.contains(self.me), self.trees.root(of: partition) != 0 else { continue }
             for peer in owners where peer != self.me { plan.pairs.append((partition, peer)) }
         }
         plan.counts.planned = UInt64(plan.pairs.count)

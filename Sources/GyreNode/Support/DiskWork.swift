@@ -40,7 +40,10 @@ enum DiskWork {
     case fallback(FallbackWork)
     case exchange(ExchangeWork)
     case served(ServedWork)
-    case trees(TreeWork)
+    /// A scan for the Merkle trees.
+    case treeScan
+    /// Listing the keys that have expired, in order to take them out of the counts.
+    case expiredCounts
     case buckets(BucketWork)
     /// Storing the records about strict keys, and the client that waits for it.
     case strictness(ReplyTarget)
@@ -83,13 +86,6 @@ enum ServedWork {
     case list(ExchangeAsker, isWhole: Bool)
     case read(UInt64, place: Int)
     case merge(UInt64, ObjectName)
-}
-
-/// Hash trees, and the counts that follow the same changes.
-enum TreeWork {
-    case scan
-    /// Listing what has expired, to take it out of the counts.
-    case expired
 }
 
 /// The storage requests of `TombstoneCollector`.
@@ -180,7 +176,8 @@ extension Node {
         case .fallback(let work): self.onFallbackWork(work, outcome)
         case .exchange(let work): self.onExchangeWork(work, outcome)
         case .served(let work): self.onServedWork(work, outcome)
-        case .trees(let work): self.onTreeWork(work, outcome)
+        case .treeScan: self.trees.onScanned(outcome, &self)
+        case .expiredCounts: self.onExpiredCounted(outcome)
         case .buckets(let work): self.onBucketsKept(work)
         case .strictness(let target): self.onStrictnessKept(target)
         case .access(let work): self.onAccessKept(work)

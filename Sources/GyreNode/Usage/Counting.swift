@@ -28,17 +28,6 @@ struct UsageState {
 
 /// Keeping the counts of keys true, and telling them (docs/internals/storage.md#counting-keys).
 extension Node {
-    /// A scan for a partition whose counts are not known; nil when none is due.
-    func usageScan() -> TreeState.Scan? {
-        guard !self.usage.table.wanted.isEmpty, self.trees.options.isOn, self.trees.scan == nil,
-            self.now.instant >= self.trees.nextAt
-        else { return nil }
-        let skipped = self.trees.damaged.union(self.ringChange.handovers.map(\.partition))
-        guard let partition = self.usage.table.wanted.last(where: { !skipped.contains($0) }) else { return nil }
-        let leaves = self.usage.table.nextLeaf(of: partition)..<MerkleShape.leavesPerPartition
-        return TreeState.Scan(purpose: .buckets, partition: partition, leaves: leaves, began: self.now.instant)
-    }
-
     /// Writes the counts down for the next life, which takes them for true where the hash trees are still the same.
     mutating func checkpointUsage() {
         let forest = self.trees.forest
@@ -59,7 +48,7 @@ extension Node {
             let range = self.usage.table.nextLook(at: self.now.wall, countMax: UsageState.lookMax)
         {
             self.usage.moment = self.now.wall
-            self.store(.endings(self.diskTag(.trees(.expired)), range))
+            self.store(.endings(self.diskTag(.expiredCounts), range))
         }
         self.answerCounts()
     }

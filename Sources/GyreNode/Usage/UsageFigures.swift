@@ -120,7 +120,7 @@ extension Node {
 
     /// Whether a read of the partition would be answered from this disk.
     private func speaks(for partition: Int) -> Bool {
-        self.trees.options.isOn && self.owns(partition)
+        self.options.trees.isOn && self.owns(partition)
             && !self.isRebuilding(self.usage.table.shape.tokens(of: partition).lowerBound)
     }
 }

@@ -1,0 +1,64 @@
+import GyreBase
+import GyreMembership
+import GyreMerkle
+import GyreStorage
+import NIOCore
+
+extension Node: TreeHost {
+    func nextUncountedLeaf(skipping damaged: Set<Int>) -> LeafID? {
+        guard !self.usage.table.wanted.isEmpty else { return nil }
+        let skipped = damaged.union(self.ringChange.handovers.map(\.partition))
+        guard let partition = self.usage.table.wanted.last(where: { !skipped.contains($0) }) else { return nil }
+        return LeafID(partition: partition, leaf: self.usage.table.nextLeaf(of: partition))
+    }
+
+    mutating func countKeys(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, treeWasWrong: Bool) {
+        if treeWasWrong { self.usage.table.forget(partition) }
+        self.usage.table.onScanned(partition, leaves: leaves, objects)
+    }
+
+    mutating func noteDamagedStore() { self.disk.isDamaged = true }
+}
+
+/// The trees and the key counts follow the same changes, and share their checkpoints.
+extension Node {
+    /// How many partitions have a complete Merkle tree.
+    package var treesBuilt: Int { (0..<self.options.partitionCount).count { self.trees.forest.isReady($0) } }
+
+    /// A write has changed a local record. Changes must be noted in the order in which the store made them.
+    mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {
+        guard let change else { return }
+        if self.notices.reportsStored, change.effect != .ballotOnly { self.reportStored(change, of: name) }
+        guard self.options.trees.isOn else { return }
+        // A leaving node must check a partition again even if it has already found it empty.
+        if self.membership.me.state == .leaving { self.ringChange.cleanCount = 0 }
+        if !self.ringChange.handovers.isEmpty {
+            self.ringChange.spoilHandover(of: self.trees.leaf(of: name.token).partition)
+        }
+        self.usage.table.onChange(change, of: name)
+        self.trees.apply(change, of: name)
+    }
+
+    mutating func recoverTrees(_ recovered: RecoveredState) {
+        let trees = self.trees
+        trees.recover(recovered, &self)
+        if !recovered.holdsObjects {
+            for partition in 0..<self.options.partitionCount { self.usage.table.set(partition) }
+        } else if let document = recovered.usage {
+            // Scans find the counts that the document lacks.
+            try? self.usage.table.read(document) { trees.root(of: $0) }
+        }
+    }
+
+    /// Stores the trees for the next start. They are valid only if nothing is written afterward.
+    mutating func checkpointTrees() {
+        guard self.options.trees.isOn else { return }
+        let trees = self.trees
+        let tag = self.diskTag(.note)
+        self.store(.checkpoint(tag, trees: trees.checkpoints))
+        self.checkpointUsage()
+        if let document = trees.buckets.document(root: { trees.root(of: $0) }) {
+            self.store(document, as: .bucketLeaves)
+        }
+    }
+}
