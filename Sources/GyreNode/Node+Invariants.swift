@@ -14,6 +14,7 @@ extension Node {
             try self.checkRegionInvariants()
             try self.cuts.checkInvariants()
             try self.handoff.checkInvariants()
+            try self.repairs.checkInvariants()
             try self.trees.checkInvariants()
             try self.tombstones.checkInvariants()
             return nil
@@ -59,7 +60,7 @@ extension Node {
         try requireTotal("silent writes", self.writes.silent, recounted: sums.silent)
         try requireTotal("bytes of silent writes", self.writes.silentBytes, recounted: sums.silentBytes)
         try requireTotal("bytes of records for the disk", self.writes.recordBytes, recounted: sums.recordBytes)
-        try requireTotal("merges for other exchanges", self.healing.mergesServed, recounted: servedMerges)
+        try self.exchanges.checkInvariants(mergesInFlight: servedMerges)
         try requireTotal("bucket tables for the disk", self.buckets.keepsInFlight, recounted: bucketTables)
         try requireTotal("user tables for the disk", self.access.spread.keepsInFlight, recounted: userTables)
         try requireTotal("rings for the disk", self.ringChange.keepsInFlight, recounted: rings)

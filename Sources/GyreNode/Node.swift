@@ -72,7 +72,11 @@ package struct Node: ~Copyable {
     let handoff: HintedHandoff<Node>
     let trees: MerkleTrees<Node>
     var usage: UsageState
-    var healing: Healing
+    let exchanges: Exchanges<Node>
+    let repairs: Repairs<Node>
+    var heals: SlotTable<HealOperation>
+    /// The keys whose healed records are being written. A second heal could renew the author ID needlessly.
+    var healedKeysInFlight: Set<ObjectName> = []
     let cuts: BackupCuts<Node>
     let regions: RegionState
     var changeLog: ChangeLogState
@@ -163,9 +167,9 @@ package struct Node: ~Copyable {
         let ownLife = StableHash.xxh3(life, seed: me.node.rawValue)
         self.handoff = HintedHandoff(
             recovered, me: me.node, partitionCount: options.partitionCount, life: life, client: ownLife)
-        self.healing = Healing(
-            life: life, budget: options.exchange.bytesPerSecond / 10,
-            mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
+        self.exchanges = Exchanges(life: life, options: options.exchange)
+        self.repairs = Repairs(mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
+        self.heals = SlotTable(kind: .heal, life: life)
         self.trees = MerkleTrees(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.usage = UsageState(shape: shape)
         self.authors = AuthorState(seed: authorSeed ^ ownLife)
@@ -214,7 +218,7 @@ package struct Node: ~Copyable {
         self.keepLife()
         self.storeStandbyAuthor()
         self.leaseDots()
-        if self.membership.me.replaces != nil, !self.healing.mustRebuild { self.retireReplaced() }
+        if self.membership.me.replaces != nil, !self.repairs.mustRebuild { self.retireReplaced() }
         self.resumeInRing()
         self.confirmAlone()
         self.onMembersChanged()
@@ -336,10 +340,10 @@ package struct Node: ~Copyable {
         case .fetchHint(let tag, let target, let name, let whole):
             self.onFetchHint(from: node, tag, for: target, name, whole: whole)
         case .exchange(let tag, let step, let partition, let question):
-            self.onExchange(from: node, tag, step, Int(partition), question)
+            self.exchanges.onQuestion(from: node, tag, step, Int(partition), question, &self)
         case .exchanged(let tag, let step, let answer):
-            self.onExchanged(from: node, tag, step, answer)
-        case .repair(let message): self.onRepair(from: node, message)
+            self.exchanges.onAnswer(from: node, tag, step, answer, &self)
+        case .repair(let message): self.repairs.onMessage(from: node, message, &self)
         case .inspect(let tag, let name): self.inspect(name, for: node, tag)
         case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
         case .lock(let message): self.onLockMessage(from: node, message)
@@ -402,15 +406,13 @@ package struct Node: ~Copyable {
         self.leaseDots()
         self.continueAuthor()
         self.handoff.onTick(&self)
-        self.raiseExchangeBudget(self.now.instant.since(self.clocks.lastTick))
+        self.exchanges.onTick(after: self.now.instant.since(self.clocks.lastTick), &self)
         self.clocks.lastTick = self.now.instant
         self.clocks.watch.look(at: self.now)
         self.tellClocks()
         self.reportTimeDispute()
         self.trees.onTick(&self)
-        self.continueRounds(random: &random)
-        self.continueRebuild()
-        self.continueRepairs()
+        self.repairs.onTick(random: &random, &self)
         self.handoff.compareMissedWrites(&self)
         self.gossipBuckets(random: &random)
         self.continueStrictness()

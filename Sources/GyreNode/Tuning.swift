@@ -56,9 +56,6 @@ extension NodeOptions {
 
 /// How fast the work in the background goes.
 extension Node {
-    /// The longest rest that exchanges earn by their time: one that waits for a dead peer does no work.
-    private static let restSecondsMax: Int64 = 5
-
     /// Puts other settings in force. No pause that was reckoned with the former ones is sat out.
     mutating func tune(_ tuning: Tuning) {
         let former = self.options
@@ -69,27 +66,10 @@ extension Node {
         let now = self.now.instant
         self.trees.tune(self.options.trees, at: now)
         if self.options.exchange.interval != former.exchange.interval {
-            self.healing.roundAt = min(self.healing.roundAt, now)
+            self.repairs.endPause(at: now)
         }
         guard self.options.pace != former.pace else { return }
-        self.healing.budget = 0
+        self.exchanges.resetBudget()
         self.handoff.endPauses(at: now)
-    }
-
-    /// Lets exchanges send the bytes of `span`, which has passed.
-    ///
-    /// Short records never use up the bytes. So below the usual pace a tick in which an exchange was at work costs all the bytes that it
-    /// has at the usual one, and exchanges work for about that share of the time.
-    mutating func earnExchangeBytes(_ span: TimeSpan) {
-        let usual = self.options.exchange.bytesPerSecond / 1_000 * min(max(0, span.wholeMilliseconds), 86_400_000)
-        let pace = Int64(self.options.pace)
-        let perSecond = self.options.exchange.bytesPerSecond * pace / 100
-        if pace < 100 {
-            var isAtWork = false
-            self.healing.exchanges.visit { if $0.held == nil { isAtWork = true } }
-            let least = min(self.healing.budget, -perSecond * Self.restSecondsMax)
-            if isAtWork { self.healing.budget = max(least, self.healing.budget - usual) }
-        }
-        self.healing.budget = min(perSecond / 10, self.healing.budget + usual * pace / 100)
     }
 }

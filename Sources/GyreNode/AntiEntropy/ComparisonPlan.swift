@@ -84,6 +84,21 @@ struct ComparisonPlan {
     /// Whether nothing is left to do.
     var isOver: Bool { self.pairs.isEmpty && self.active == 0 }
 
+    /// Orders the comparisons of each partition with its `waiting` owners, last first.
+    ///
+    /// Every partition is compared with one owner before any is compared with a second, which then usually has nothing
+    /// new. At the same time, both would send everything. The first comparisons are spread over all owners.
+    static func pairs(_ waiting: [Int: [NodeID]], ownersMost: Int) -> [(partition: Int, peer: NodeID)] {
+        let partitions = waiting.sorted { $0.key < $1.key }
+        var pairs: [(partition: Int, peer: NodeID)] = []
+        for round in (0..<max(1, ownersMost)).reversed() {
+            for (partition, owners) in partitions where round < owners.count {
+                pairs.append((partition, owners[(partition + round) % owners.count]))
+            }
+        }
+        return pairs
+    }
+
     /// Plans a comparison again because a replica could not read or store a record, or counts it as failed.
     mutating func repeatOrFail(_ partition: Int, with peer: NodeID, at now: Instant) {
         let count = self.repeats[partition]?[peer] ?? 0

@@ -44,6 +44,11 @@ package struct ExchangeOptions: Sendable {
 
     /// Records that are read at once while nothing is known of how long they are.
     static let firstReads = 16
+    /// A lost or gained partition is copied on its first fetch, unless it already has objects in more leaves than this.
+    /// Comparing it then costs less.
+    static let firstFetchLeavesMax = MerkleShape.leavesPerPartition / 4
+    /// The longest pause that exchanges can incur. One that waits for a dead peer takes time, but does no work.
+    static let restSecondsMax: Int64 = 5
 
     /// How many more records seem to fit into `room` bytes, where `count` had `bytes` together; 1 at least.
     static func fitting(_ room: Int, count: Int, bytes: Int) -> Int {
@@ -128,6 +133,15 @@ struct ServedExchange {
     /// Whether a record could not be merged.
     var hasLeftOut = false
     let isMerge: Bool
+}
+
+/// Another node's request for a page of records, which waits for the throttle.
+struct DelayedPage {
+    let question: ExchangeQuestion
+    let partition: Int
+    let asker: ExchangeAsker
+    /// When the request is served regardless of the throttle, well before the other node gives up on it.
+    let deadline: Instant
 }
 
 extension ExchangeQuestion {

@@ -5,207 +5,254 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Anti-entropy, the side that leads: compares a partition with another owner and makes both equal (Dynamo §4.7).
-extension Node {
+/// Anti-entropy: compares a partition with another owner, and makes both replicas equal (Dynamo §4.7).
+///
+/// This type leads exchanges, serves those of other nodes, and paces both so that clients come first. `Repairs`
+/// decides when an exchange begins.
+final class Exchanges<Host: ExchangeHost & ~Copyable> {
+    private var led: SlotTable<ExchangeOperation>
+    private var served: SlotTable<ServedExchange>
+    /// The merges for other nodes' exchanges that the disk has not answered.
+    private var mergesServed = 0
+    /// The bytes that exchanges may send and receive now. It is negative after they have exceeded their share.
+    private var budget: Int64
+    /// The moving average of the latency of clients' writes.
+    private var foreground = TimeSpan.zero
+    private var throttle = TransferThrottle()
+    /// The requests of other nodes that wait for the throttle, oldest first; at most `ExchangeOptions.servedMax`.
+    private var delayedPages: [DelayedPage] = []
+
+    init(life: UInt64, options: ExchangeOptions) {
+        self.led = SlotTable(kind: .exchange, life: life)
+        self.served = SlotTable(kind: .served, life: life)
+        self.budget = options.bytesPerSecond / 10
+    }
+
+    // MARK: - Queries
+
+    /// The number of exchanges that this node leads.
+    var count: Int { self.led.count }
+    var servedTags: [UInt64] { self.served.tags }
+    var throttleLevel: Int { self.throttle.level }
+
+    /// The tags of the exchanges that this node leads within its region.
+    var localTags: [UInt64] {
+        var found: [Int] = []
+        self.led.indices(into: &found) { $0.purpose.region == nil }
+        return found.map { self.led.tag($0) }
+    }
+
+    func isInFlight(_ tag: UInt64) -> Bool { self.led.index(of: tag) != nil || self.served.index(of: tag) != nil }
+
+    /// Calls `body` with each exchange that this node leads. It must not begin or end an exchange.
+    func visit(_ body: (borrowing ExchangeOperation) -> Void) { self.led.visit(body) }
+
+    /// `mergesInFlight` is the node's count of the storage requests for served merges.
+    func checkInvariants(mergesInFlight: Int) throws(InvariantViolation) {
+        try requireTotal("merges for other exchanges", self.mergesServed, recounted: mergesInFlight)
+        guard self.count + self.served.count > 0 else { return }
+        try require(!self.led.contains { $0.pending < 0 }, "an exchange has more replies than storage requests")
+        try require(!self.served.contains { $0.pending <= 0 }, "a served exchange waits for no storage request")
+    }
+
+    // MARK: - The latency of clients
+
+    func noteClientWrite(latency: TimeSpan) {
+        let mean = self.foreground.nanoseconds
+        self.foreground = TimeSpan(nanoseconds: mean + (latency.nanoseconds - mean) / 16)
+        self.throttle.writes.record(latency)
+    }
+
+    func noteClientRead(latency: TimeSpan) { self.throttle.reads.record(latency) }
+
+    /// Discards the credit or debt that was computed for another pace.
+    func resetBudget() { self.budget = 0 }
+
+    // MARK: - Leading an exchange
+
     /// Begins an exchange; nil when the own tree is not built.
-    mutating func beginExchange(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose) -> Bool {
-        guard let root = self.trees.root(of: partition) else { return false }
+    func begin(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose, _ host: inout Host) -> Bool {
+        guard let root = host.forest.root(of: partition) else { return false }
         // What only counts, only sends or looks at one bucket compares; everything else is welcome to all that the peer has.
         var copyLeavesMax: Int?
         if !purpose.isHandover, !purpose.closesFloor, purpose.region == nil, !(purpose.repair?.isDry ?? false),
             purpose.repair?.bucket == nil
         {
-            copyLeavesMax = self.isFirstFetch(partition, for: purpose) ? Self.firstFetchLeavesMax : 0
+            copyLeavesMax = host.isFirstFetch(partition, for: purpose) ? ExchangeOptions.firstFetchLeavesMax : 0
         }
         var machine = ExchangeMachine(
-            shape: self.trees.shape, partition: partition, copyLeavesMax: copyLeavesMax)
+            shape: host.forest.shape, partition: partition, copyLeavesMax: copyLeavesMax)
         if purpose.region != nil { machine.gapMax = 8 }
-        let index = self.healing.exchanges.place(
+        let index = self.led.place(
             ExchangeOperation(
-                peer: peer, partition: partition, purpose: purpose, machine: machine, began: self.now.instant,
-                deadline: self.now.instant.advanced(by: self.options.exchange.timeout)))
-        self.healing.exchanges[index].isFetchOnly = purpose.closesFloor
-        if purpose.isRingChange {
-            let owners = self.ringChange.baseRing.owners(of: PartitionID(index: partition))
-            self.healing.exchanges[index].isFetchOnly = !owners.contains(peer)
-        }
-        let step = self.healing.exchanges[index].machine.start(root: root)
-        self.follow(index, step)
+                peer: peer, partition: partition, purpose: purpose, machine: machine, began: host.now.instant,
+                deadline: host.now.instant.advanced(by: host.options.exchange.timeout)))
+        self.led[index].isFetchOnly = purpose.closesFloor
+        if purpose.isRingChange { self.led[index].isFetchOnly = !host.baseOwners(of: partition).contains(peer) }
+        let step = self.led[index].machine.start(root: root)
+        self.follow(index, step, &host)
         return true
     }
 
-    private mutating func follow(_ index: Int, _ step: ExchangeMachine.Step) {
+    private func follow(_ index: Int, _ step: ExchangeMachine.Step, _ host: inout Host) {
         switch step {
         case .wait: break
         case .askRoot(let root):
-            self.ask(index, self.healing.exchanges[index].purpose.closesFloor ? .gatedRoot(root) : .root(root))
+            self.ask(index, self.led[index].purpose.closesFloor ? .gatedRoot(root) : .root(root), &host)
         case .askLeaves(let mask):
-            self.healing.exchanges[index].leavesAsked = mask
-            self.ask(index, .leaves(mask: mask))
+            self.led[index].leavesAsked = mask
+            self.ask(index, .leaves(mask: mask), &host)
         case .list, .copy:
-            if self.mustWait(index, step) {
-                self.healing.exchanges[index].held = step
-                self.healing.exchanges[index].deadline = .distantFuture
+            if self.mustWait(index, step, host) {
+                self.led[index].held = step
+                self.led[index].deadline = .distantFuture
             } else {
-                self.fetchPage(index, step)
+                self.fetchPage(index, step, &host)
             }
         case .merge: break
         case .settle(let pull, let push, let reconcile):
-            let purpose = self.healing.exchanges[index].purpose
+            let purpose = self.led[index].purpose
             func wanted(_ names: [ObjectName]) -> [ObjectName] {
-                if purpose.closesFloor { return names.filter { self.usesBallots(in: $0.bucket) } }
+                if purpose.closesFloor { return names.filter { host.usesBallots(in: $0.bucket) } }
                 return purpose.repair?.bucket.map { bucket in names.filter { $0.bucket == bucket } } ?? names
             }
             let (pull, push, reconcile) = (wanted(pull), wanted(push), wanted(reconcile))
-            self.healing.exchanges[index].keysDiffering += UInt64(pull.count + push.count + reconcile.count)
+            self.led[index].keysDiffering += UInt64(pull.count + push.count + reconcile.count)
             if let region = purpose.region {
-                self.sendDiffering(push + reconcile, to: region)
+                host.sendDiffering(push + reconcile, to: region)
             } else if purpose.isHandover {
-                self.healing.exchanges[index].push = push + reconcile
+                self.led[index].push = push + reconcile
             } else if !(purpose.repair?.isDry ?? false) {
-                self.healing.exchanges[index].pull = pull + reconcile
-                self.healing.exchanges[index].push = push
-                self.healing.exchanges[index].reconcile = Set(reconcile)
+                self.led[index].pull = pull + reconcile
+                self.led[index].push = push
+                self.led[index].reconcile = Set(reconcile)
             }
-            self.settle(index)
-        case .done(let summary): self.onExchangeDone(index, summary)
-        case .failed(let failure): self.onExchangeFailed(index, failure)
+            self.settle(index, &host)
+        case .done(let summary): self.onExchangeDone(index, summary, &host)
+        case .failed(let failure): self.onExchangeFailed(index, failure, &host)
         }
     }
 
-    private mutating func ask(_ index: Int, _ question: ExchangeQuestion) {
-        self.healing.exchanges[index].step &+= 1
-        self.healing.exchanges[index].isAsking = true
-        var timeout = self.options.exchange.timeout
+    private func ask(_ index: Int, _ question: ExchangeQuestion, _ host: inout Host) {
+        self.led[index].step &+= 1
+        self.led[index].isAsking = true
+        var timeout = host.options.exchange.timeout
         switch question {
-        case .root, .gatedRoot: timeout = self.options.exchange.rootTimeout
-        case .records, .objects: timeout = timeout + self.options.exchange.recordsAllowance
+        case .root, .gatedRoot: timeout = host.options.exchange.rootTimeout
+        case .records, .objects: timeout = timeout + host.options.exchange.recordsAllowance
         case .merge: timeout = timeout + .transfer(ofBytes: question.bytes)
         case .leaves, .keys, .suspect: break
         }
         // A link loses nothing, but may be slow.
-        if self.healing.exchanges[index].purpose.region != nil { timeout = .seconds(120) }
-        self.healing.exchanges[index].deadline = self.now.instant.advanced(by: timeout)
-        self.count(index, question.bytes)
-        self.say(
-            self.healing.exchanges[index].peer,
+        if self.led[index].purpose.region != nil { timeout = .seconds(120) }
+        self.led[index].deadline = host.now.instant.advanced(by: timeout)
+        self.charge(index, question.bytes, &host)
+        host.say(
+            self.led[index].peer,
             .exchange(
-                tag: self.healing.exchanges.tag(index), step: self.healing.exchanges[index].step,
-                partition: UInt32(self.healing.exchanges[index].partition), question))
-    }
-
-    /// A partition that was lost or gained, and was compared with nobody yet, holds what clients wrote since. Where that, or what
-    /// came before a crash, fills a quarter of the leaves, comparing costs less than copying.
-    private static let firstFetchLeavesMax = MerkleShape.leavesPerPartition / 4
-
-    private func isFirstFetch(_ partition: Int, for purpose: ExchangePurpose) -> Bool {
-        if purpose == .rebuild { return self.healing.rebuild?.compared[partition] == nil }
-        guard let sync = self.ringChange.sync, sync.purpose == purpose else { return false }
-        return !sync.begun.contains(partition)
+                tag: self.led.tag(index), step: self.led[index].step,
+                partition: UInt32(self.led[index].partition), question))
     }
 
     /// Whether a page must wait: for the clients, or for its turn among what a change of the ring brings here.
-    private func mustWait(_ index: Int, _ step: ExchangeMachine.Step) -> Bool {
-        if self.mustYield { return true }
-        if let region = self.healing.exchanges[index].purpose.region {
-            return !self.takesListing(for: region)
+    private func mustWait(_ index: Int, _ step: ExchangeMachine.Step, _ host: borrowing Host) -> Bool {
+        if self.mustYield(host) { return true }
+        if let region = self.led[index].purpose.region {
+            return !host.takesListing(for: region)
         }
         guard case .copy = step else { return false }
-        if self.healing.throttle.delays(.fetching, at: self.now.instant) { return true }
-        guard self.healing.exchanges[index].purpose.isRingChange, let sync = self.ringChange.sync else { return false }
-        return self.now.instant < sync.nextPage
+        if self.throttle.delays(.fetching, at: host.now.instant) { return true }
+        return self.led[index].purpose.isRingChange && host.mustDelayTransfer
     }
 
-    private mutating func count(_ index: Int, _ bytes: Int) {
-        self.healing.exchanges[index].bytes += UInt64(bytes)
-        self.healing.budget -= Int64(bytes)
-        self.counters.exchangeBytes += UInt64(bytes)
+    private func charge(_ index: Int, _ bytes: Int, _ host: inout Host) {
+        self.led[index].bytes += UInt64(bytes)
+        self.budget -= Int64(bytes)
+        host.counters.exchangeBytes += UInt64(bytes)
     }
 
-    private mutating func fetchPage(_ index: Int, _ step: ExchangeMachine.Step) {
-        self.healing.exchanges[index].held = nil
-        self.healing.exchanges[index].hasBegunListing = true
-        self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout)
+    private func fetchPage(_ index: Int, _ step: ExchangeMachine.Step, _ host: inout Host) {
+        self.led[index].held = nil
+        self.led[index].hasBegunListing = true
+        self.led[index].deadline = host.now.instant.advanced(by: host.options.exchange.timeout)
         if case .copy(let listing) = step {
-            if self.healing.exchanges[index].purpose.isRingChange {
-                let keys = self.options.paced(keys: self.healing.exchanges[index].machine.pageMax)
-                self.ringChange.sync?.charge(keys: keys, at: self.now.instant)
+            if self.led[index].purpose.isRingChange {
+                let keys = host.options.paced(keys: self.led[index].machine.pageMax)
+                host.chargeTransfer(keys: keys)
             }
             let question = ExchangeQuestion.objects(
                 first: listing.tokens.lowerBound, last: listing.tokens.upperBound, after: listing.after)
-            return self.ask(index, question)
+            return self.ask(index, question, &host)
         }
         guard case .list(let own, let peer) = step else { return }
         if let own {
-            let tag = self.diskTag(.exchange(.list(self.healing.exchanges.tag(index))))
+            let tag = host.diskTag(.exchange(.list(self.led.tag(index))))
             var range = ObjectRange(first: own.tokens.lowerBound, last: own.tokens.upperBound)
             range.after = own.after
-            range.countMax = self.healing.exchanges[index].machine.pageMax
-            self.store(.list(tag, range))
+            range.countMax = self.led[index].machine.pageMax
+            host.store(.list(tag, range))
         }
         if let peer {
             let question = ExchangeQuestion.keys(
                 first: peer.tokens.lowerBound, last: peer.tokens.upperBound, after: peer.after)
-            self.ask(index, question)
+            self.ask(index, question, &host)
         }
     }
 
     /// The peer has answered the question number `step` of an exchange.
-    mutating func onExchanged(from node: NodeID, _ tag: UInt64, _ step: UInt32, _ answer: ExchangeAnswer) {
-        guard let index = self.healing.exchanges.index(of: tag), self.healing.exchanges[index].peer == node,
-            self.healing.exchanges[index].isAsking, self.healing.exchanges[index].step == step
+    func onAnswer(from node: NodeID, _ tag: UInt64, _ step: UInt32, _ answer: ExchangeAnswer, _ host: inout Host) {
+        guard let index = self.led.index(of: tag), self.led[index].peer == node,
+            self.led[index].isAsking, self.led[index].step == step
         else { return }
-        self.healing.exchanges[index].isAsking = false
-        self.count(index, answer.bytes)
-        let partition = self.healing.exchanges[index].partition
+        self.led[index].isAsking = false
+        self.charge(index, answer.bytes, &host)
+        let partition = self.led[index].partition
         switch answer {
-        case .notReady where self.healing.exchanges[index].hasBegunListing: self.failListing(index)
-        case .overloaded where !self.healing.exchanges[index].hasBegunListing: self.failListing(index)
+        case .notReady where self.led[index].hasBegunListing: self.failListing(index, &host)
+        case .overloaded where !self.led[index].hasBegunListing: self.failListing(index, &host)
         case .same, .inners, .notReady, .leaves:
-            guard let tree = self.trees.forest.tree(of: partition) else {
-                let step = self.healing.exchanges[index].machine.onFailure(.notReady)
-                return self.follow(index, step)
+            guard let tree = host.forest.tree(of: partition) else {
+                let step = self.led[index].machine.onFailure(.notReady)
+                return self.follow(index, step, &host)
             }
             let next: ExchangeMachine.Step =
                 switch answer {
-                case .same: self.healing.exchanges[index].machine.onRoot(.same, own: tree)
+                case .same: self.led[index].machine.onRoot(.same, own: tree)
                 // The peer stores nothing of the partition, so there is nothing to fetch.
-                case .inners(Self.emptyInners) where self.healing.exchanges[index].isFetchOnly:
-                    self.healing.exchanges[index].machine.onRoot(.same, own: tree)
-                case .inners(let words): self.healing.exchanges[index].machine.onRoot(.inners(words), own: tree)
+                case .inners(ExchangeAnswer.emptyInners) where self.led[index].isFetchOnly:
+                    self.led[index].machine.onRoot(.same, own: tree)
+                case .inners(let words): self.led[index].machine.onRoot(.inners(words), own: tree)
                 case .leaves(let words):
-                    self.healing.exchanges[index].machine.onLeaves(
-                        Self.groups(words, self.healing.exchanges[index].leavesAsked), own: tree)
-                default: self.healing.exchanges[index].machine.onRoot(.notReady, own: tree)
+                    self.led[index].machine.onLeaves(
+                        Self.groups(words, self.led[index].leavesAsked), own: tree)
+                default: self.led[index].machine.onRoot(.notReady, own: tree)
                 }
-            self.follow(index, next)
+            self.follow(index, next, &host)
         case .keys(let entries, let isComplete):
             let page = KeyPage(
                 entries: entries.map { KeyEntry(name: $0.name, digest: $0.digest) }, complete: isComplete)
-            let next = self.healing.exchanges[index].machine.onPeerKeys(page)
-            self.follow(index, next)
+            let next = self.led[index].machine.onPeerKeys(page)
+            self.follow(index, next, &host)
         case .objects(let records, let isComplete):
-            self.onCopied(index, records, isComplete)
-        case .records(let records): self.onRecords(index, records)
+            self.onCopied(index, records, isComplete, &host)
+        case .records(let records): self.onRecords(index, records, &host)
         case .merged(let count), .mergedInPart(let count):
-            self.healing.exchanges[index].keysRepaired += UInt64(count)
-            if self.healing.exchanges[index].purpose.isHandover { self.visit(.handoverRecordsMerged) }
-            if case .mergedInPart = answer, self.healing.exchanges[index].purpose.isHandover {
+            self.led[index].keysRepaired += UInt64(count)
+            if self.led[index].purpose.isHandover { host.visit(.handoverRecordsMerged) }
+            if case .mergedInPart = answer, self.led[index].purpose.isHandover {
                 // What the new owner could not take must stay here; it is tried again.
-                let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
-                return self.follow(index, next)
+                let next = self.led[index].machine.onFailure(.noAnswer)
+                return self.follow(index, next, &host)
             }
-            if case .mergedInPart = answer, self.healing.exchanges[index].purpose.needsFullDelivery {
-                self.healing.exchanges[index].hasLeftOut = true
+            if case .mergedInPart = answer, self.led[index].purpose.needsFullDelivery {
+                self.led[index].hasLeftOut = true
             }
-            self.settle(index)
+            self.settle(index, &host)
         case .overloaded:
-            let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
-            self.follow(index, next)
+            let next = self.led[index].machine.onFailure(.noAnswer)
+            self.follow(index, next, &host)
         }
     }
-
-    private static let emptyInners = [UInt64](repeating: 0, count: MerkleShape.fanOut)
 
     /// The leaves of an answer, in groups of 32 under the inners that were asked for.
     private static func groups(_ words: [UInt64], _ mask: UInt32) -> [LeafGroup] {
@@ -218,45 +265,45 @@ extension Node {
     }
 
     /// The own disk has answered.
-    mutating func onExchangeWork(_ work: ExchangeWork, _ outcome: StorageOutcome) {
+    func onDiskReply(_ work: ExchangeWork, _ outcome: StorageOutcome, _ host: inout Host) {
         switch work {
-        case .list(let tag): self.onExchangeList(tag, outcome)
-        case .read(let tag, let name): self.onExchangeRead(tag, name, outcome)
-        case .merge(let tag, let name, let sent): self.onExchangeMerge(tag, name, sent: sent, outcome)
+        case .list(let tag): self.onExchangeList(tag, outcome, &host)
+        case .read(let tag, let name): self.onExchangeRead(tag, name, outcome, &host)
+        case .merge(let tag, let name, let sent): self.onExchangeMerge(tag, name, sent: sent, outcome, &host)
         }
     }
 
-    private mutating func onExchangeList(_ tag: UInt64, _ outcome: StorageOutcome) {
-        guard let index = self.healing.exchanges.index(of: tag) else { return }
-        guard case .listed(let page) = outcome else { return self.failListing(index) }
-        let entries = self.soundEntries(of: page)
+    private func onExchangeList(_ tag: UInt64, _ outcome: StorageOutcome, _ host: inout Host) {
+        guard let index = self.led.index(of: tag) else { return }
+        guard case .listed(let page) = outcome else { return self.failListing(index, &host) }
+        let entries = self.soundEntries(of: page, &host)
         // A page of which nothing can be read leads no further; what is behind it is compared when it was healed.
         let isStuck = entries.isEmpty && !page.isComplete
         let next =
             isStuck
-            ? self.healing.exchanges[index].machine.onFailure()
-            : self.healing.exchanges[index].machine.onOwnKeys(
+            ? self.led[index].machine.onFailure()
+            : self.led[index].machine.onOwnKeys(
                 KeyPage(
                     entries: entries.map { KeyEntry(name: $0.name, digest: $0.digest) }, complete: page.isComplete))
-        self.follow(index, next)
+        self.follow(index, next, &host)
     }
 
     /// Ends an exchange in which one side cannot list its objects.
-    private mutating func failListing(_ index: Int) {
-        self.healing.exchanges[index].wasListingRefused = true
-        let next = self.healing.exchanges[index].machine.onFailure()
-        self.follow(index, next)
+    private func failListing(_ index: Int, _ host: inout Host) {
+        self.led[index].wasListingRefused = true
+        let next = self.led[index].machine.onFailure()
+        self.follow(index, next, &host)
     }
 
     /// What a listing shows, without records that cannot be read; those are fetched from the other owners.
-    mutating func soundEntries(of page: ObjectPage) -> [NamedDigest] {
+    private func soundEntries(of page: ObjectPage, _ host: inout Host) -> [NamedDigest] {
         var entries: [NamedDigest] = []
         entries.reserveCapacity(page.entries.count)
         for entry in page.entries {
             if let digest = entry.digest {
                 entries.append(NamedDigest(name: entry.name, digest: digest.rawValue))
             } else {
-                self.beginHeal(entry.name)
+                host.beginHeal(entry.name)
             }
         }
         return entries
@@ -265,227 +312,505 @@ extension Node {
     // MARK: - Making equal
 
     /// Goes on with the objects of a page: first all that must be fetched, then all that must be sent.
-    private mutating func settle(_ index: Int) {
-        guard !self.healing.exchanges[index].isAsking, self.healing.exchanges[index].pending == 0 else { return }
-        let batchMax = self.options.exchange.batchMax
-        if !self.healing.exchanges[index].batch.isEmpty {
-            let batch = self.healing.exchanges[index].batch
-            self.healing.exchanges[index].read = (batch.count, batch.reduce(0) { $0 + $1.bytes })
-            return self.sendBatch(index)
+    private func settle(_ index: Int, _ host: inout Host) {
+        guard !self.led[index].isAsking, self.led[index].pending == 0 else { return }
+        let batchMax = host.options.exchange.batchMax
+        if !self.led[index].batch.isEmpty {
+            let batch = self.led[index].batch
+            self.led[index].read = (batch.count, batch.reduce(0) { $0 + $1.bytes })
+            return self.sendBatch(index, &host)
         }
-        if !self.healing.exchanges[index].pull.isEmpty {
-            let names = Array(self.healing.exchanges[index].pull.prefix(batchMax))
-            self.healing.exchanges[index].pull.removeFirst(names.count)
-            self.healing.exchanges[index].asked = names
-            return self.ask(index, .records(names))
+        if !self.led[index].pull.isEmpty {
+            let names = Array(self.led[index].pull.prefix(batchMax))
+            self.led[index].pull.removeFirst(names.count)
+            self.led[index].asked = names
+            return self.ask(index, .records(names), &host)
         }
-        if self.healing.exchanges[index].isFetchOnly { self.healing.exchanges[index].push = [] }
-        if !self.healing.exchanges[index].push.isEmpty {
-            let read = self.healing.exchanges[index].read
+        if self.led[index].isFetchOnly { self.led[index].push = [] }
+        if !self.led[index].push.isEmpty {
+            let read = self.led[index].read
             let fitting = ExchangeOptions.fitting(
-                self.options.exchange.batchBytesMax, count: read.count, bytes: read.bytes)
-            let names = Array(self.healing.exchanges[index].push.prefix(min(batchMax, fitting)))
-            self.healing.exchanges[index].push.removeFirst(names.count)
-            self.healing.exchanges[index].pending = names.count
+                host.options.exchange.batchBytesMax, count: read.count, bytes: read.bytes)
+            let names = Array(self.led[index].push.prefix(min(batchMax, fitting)))
+            self.led[index].push.removeFirst(names.count)
+            self.led[index].pending = names.count
             for name in names {
-                let tag = self.diskTag(.exchange(.read(self.healing.exchanges.tag(index), name)))
-                self.store(.read(tag, name, .record))
+                let tag = host.diskTag(.exchange(.read(self.led.tag(index), name)))
+                host.store(.read(tag, name, .record))
             }
             return
         }
         let next: ExchangeMachine.Step
-        if let changed = self.healing.exchanges[index].copied {
-            self.healing.exchanges[index].copied = nil
-            next = self.healing.exchanges[index].machine.onMerged(changed: changed)
+        if let changed = self.led[index].copied {
+            self.led[index].copied = nil
+            next = self.led[index].machine.onMerged(changed: changed)
         } else {
-            next = self.healing.exchanges[index].machine.onSettled()
+            next = self.led[index].machine.onSettled()
         }
-        self.follow(index, next)
+        self.follow(index, next, &host)
     }
 
     /// The peer has sent a page of a partition of which next to nothing was held here.
-    private mutating func onCopied(_ index: Int, _ records: [NamedRecord], _ isComplete: Bool) {
+    private func onCopied(_ index: Int, _ records: [NamedRecord], _ isComplete: Bool, _ host: inout Host) {
         let entries = records.map {
             KeyEntry(name: $0.name, digest: RecordDigest(of: $0.record, name: $0.name).rawValue)
         }
-        let next = self.healing.exchanges[index].machine.onCopy(KeyPage(entries: entries, complete: isComplete))
-        guard case .merge = next else { return self.follow(index, next) }
-        if self.healing.exchanges[index].purpose.isRingChange {
-            let keys = self.options.paced(keys: records.count - self.healing.exchanges[index].machine.pageMax)
-            self.ringChange.sync?.charge(keys: keys, at: self.now.instant)
-            self.visit(.recordsFetched)
+        let next = self.led[index].machine.onCopy(KeyPage(entries: entries, complete: isComplete))
+        guard case .merge = next else { return self.follow(index, next, &host) }
+        if self.led[index].purpose.isRingChange {
+            let keys = host.options.paced(keys: records.count - self.led[index].machine.pageMax)
+            host.chargeTransfer(keys: keys)
+            host.visit(.recordsFetched)
         }
-        self.notePage(records, .fetching)
-        self.healing.exchanges[index].copied = 0
-        self.merge(index, records)
+        self.notePage(records, .fetching, &host)
+        self.led[index].copied = 0
+        self.merge(index, records, &host)
     }
 
-    private mutating func onRecords(_ index: Int, _ records: [NamedRecord]) {
-        let asked = self.healing.exchanges[index].asked
-        self.healing.exchanges[index].asked = []
+    private func onRecords(_ index: Int, _ records: [NamedRecord], _ host: inout Host) {
+        let asked = self.led[index].asked
+        self.led[index].asked = []
         guard !records.isEmpty, records.count <= asked.count, zip(records, asked).allSatisfy({ $0.name == $1 }) else {
-            self.counters.malformedMessages += 1
-            let next = self.healing.exchanges[index].machine.onFailure(.outOfPlace)
-            return self.follow(index, next)
+            host.counters.malformedMessages += 1
+            let next = self.led[index].machine.onFailure(.outOfPlace)
+            return self.follow(index, next, &host)
         }
-        if self.healing.exchanges[index].purpose.isRingChange { self.visit(.recordsFetched) }
+        if self.led[index].purpose.isRingChange { host.visit(.recordsFetched) }
         // What did not fit is asked for again.
-        self.healing.exchanges[index].pull.insert(contentsOf: asked[records.count...], at: 0)
-        self.merge(index, records)
+        self.led[index].pull.insert(contentsOf: asked[records.count...], at: 0)
+        self.merge(index, records, &host)
     }
 
-    private mutating func merge(_ index: Int, _ records: [NamedRecord]) {
+    private func merge(_ index: Int, _ records: [NamedRecord], _ host: inout Host) {
         let readable = records.filter { $0.record.readableBytes > 0 }
         if readable.count < records.count { self.noteUnreadableRecord(index) }
         let source = MergeSource.exchange(
-            self.healing.exchanges.tag(index), isRingChange: self.healing.exchanges[index].purpose.isRingChange)
-        guard self.mergeRecords(readable, from: source) == .accepted else {
-            self.counters.diskFull += 1
-            let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
-            return self.follow(index, next)
+            self.led.tag(index), isRingChange: self.led[index].purpose.isRingChange)
+        guard host.mergeRecords(readable, from: source) == .accepted else {
+            host.counters.diskFull += 1
+            let next = self.led[index].machine.onFailure(.noAnswer)
+            return self.follow(index, next, &host)
         }
         let transfer = TimeSpan.transfer(ofBytes: readable.reduce(0) { $0 + $1.bytes })
-        self.healing.exchanges[index].deadline = self.now.instant.advanced(by: self.options.exchange.timeout + transfer)
-        self.healing.exchanges[index].pending += readable.count
-        self.settle(index)
+        self.led[index].deadline = host.now.instant.advanced(by: host.options.exchange.timeout + transfer)
+        self.led[index].pending += readable.count
+        self.settle(index, &host)
     }
 
     /// The own disk has merged a record that was fetched, or refused to.
-    private mutating func onExchangeMerge(
-        _ tag: UInt64, _ name: ObjectName, sent: RecordDigest, _ outcome: StorageOutcome
+    private func onExchangeMerge(
+        _ tag: UInt64, _ name: ObjectName, sent: RecordDigest, _ outcome: StorageOutcome, _ host: inout Host
     ) {
         if case .merged(_, let clash, let change) = outcome {
-            self.noteChange(change, of: name)
-            if clash { self.event(.dotClash(name.token)) }
+            host.noteChange(change, of: name)
+            if clash { host.event(.dotClash(name.token)) }
         } else if case .refused(let refusal) = outcome, refusal != .prepared {
-            self.beginHeal(name)
+            host.beginHeal(name)
         }
-        guard let index = self.healing.exchanges.index(of: tag) else { return }
-        self.healing.exchanges[index].pending -= 1
-        if self.healing.exchanges[index].purpose.isRingChange { self.visit(.recordMerged) }
-        if case .merged = outcome {} else { self.healing.exchanges[index].hasLeftOut = true }
+        guard let index = self.led.index(of: tag) else { return }
+        self.led[index].pending -= 1
+        if self.led[index].purpose.isRingChange { host.visit(.recordMerged) }
+        if case .merged = outcome {} else { self.led[index].hasLeftOut = true }
         if case .merged(let digest, _, let change) = outcome {
-            let copied = self.healing.exchanges[index].copied
+            let copied = self.led[index].copied
             if change != nil {
-                self.healing.exchanges[index].keysRepaired += 1
+                self.led[index].keysRepaired += 1
                 if let copied {
-                    self.healing.exchanges[index].keysDiffering += 1
-                    self.healing.exchanges[index].copied = copied + 1
+                    self.led[index].keysDiffering += 1
+                    self.led[index].copied = copied + 1
                 }
             }
-            if digest != sent, copied != nil || self.healing.exchanges[index].reconcile.contains(name) {
-                self.healing.exchanges[index].push.append(name)
+            if digest != sent, copied != nil || self.led[index].reconcile.contains(name) {
+                self.led[index].push.append(name)
             }
         }
-        self.settle(index)
+        self.settle(index, &host)
     }
 
     /// The own disk has read a record to be sent.
-    private mutating func onExchangeRead(_ tag: UInt64, _ name: ObjectName, _ outcome: StorageOutcome) {
-        guard let index = self.healing.exchanges.index(of: tag) else { return }
-        self.healing.exchanges[index].pending -= 1
-        if self.healing.exchanges[index].purpose.isHandover { self.visit(.handoverRecordsRead) }
+    private func onExchangeRead(_ tag: UInt64, _ name: ObjectName, _ outcome: StorageOutcome, _ host: inout Host) {
+        guard let index = self.led.index(of: tag) else { return }
+        self.led[index].pending -= 1
+        if self.led[index].purpose.isHandover { host.visit(.handoverRecordsRead) }
         switch outcome {
-        case .record(let record, _): self.healing.exchanges[index].batch.append(NamedRecord(name: name, record: record))
+        case .record(let record, _): self.led[index].batch.append(NamedRecord(name: name, record: record))
         case .refused:
             self.noteUnreadableRecord(index)
-            self.beginHeal(name)
+            host.beginHeal(name)
         default: break
         }
-        self.settle(index)
+        self.settle(index, &host)
     }
 
-    private mutating func sendBatch(_ index: Int) {
+    private func sendBatch(_ index: Int, _ host: inout Host) {
         var count = 0
         var bytes = 0
-        for entry in self.healing.exchanges[index].batch {
-            if count > 0, bytes + entry.bytes > self.options.exchange.batchBytesMax { break }
+        for entry in self.led[index].batch {
+            if count > 0, bytes + entry.bytes > host.options.exchange.batchBytesMax { break }
             bytes += entry.bytes
             count += 1
         }
-        let part = Array(self.healing.exchanges[index].batch.prefix(count))
-        if self.healing.exchanges[index].purpose.isHandover { self.visit(.handoverRecordsSent) }
-        self.healing.exchanges[index].batch.removeFirst(count)
-        self.ask(index, .merge(part))
+        let part = Array(self.led[index].batch.prefix(count))
+        if self.led[index].purpose.isHandover { host.visit(.handoverRecordsSent) }
+        self.led[index].batch.removeFirst(count)
+        self.ask(index, .merge(part), &host)
+    }
+
+    /// A record that differs could not be read, so a repair must not count this comparison as done.
+    private func noteUnreadableRecord(_ exchange: Int) {
+        if self.led[exchange].purpose.repair != nil { self.led[exchange].hasLeftOut = true }
     }
 
     // MARK: - The end
 
-    private mutating func onExchangeDone(_ index: Int, _ summary: ExchangeSummary) {
-        let operation = self.healing.exchanges.remove(index)
-        self.counters.exchangesDone += 1
-        if summary.inSync { self.counters.exchangesInSync += 1 }
-        self.counters.keysRepaired += operation.keysRepaired
+    private func onExchangeDone(_ index: Int, _ summary: ExchangeSummary, _ host: inout Host) {
+        let operation = self.led.remove(index)
+        host.counters.exchangesDone += 1
+        if summary.inSync { host.counters.exchangesInSync += 1 }
+        host.counters.keysRepaired += operation.keysRepaired
         for leaf in summary.leavesSuspect where operation.purpose.region == nil {
-            self.trees.suspect(LeafID(partition: operation.partition, leaf: leaf))
-            self.send(
+            host.suspect(LeafID(partition: operation.partition, leaf: leaf))
+            host.send(
                 operation.peer,
                 .exchange(
                     tag: 0, step: 0, partition: UInt32(operation.partition), .suspect(leaf: UInt16(leaf))))
         }
-        self.onExchangeOver(operation, inSync: summary.inSync, failure: nil)
+        host.onExchangeOver(operation, inSync: summary.inSync, failure: nil)
     }
 
-    private mutating func onExchangeFailed(_ index: Int, _ failure: ExchangeFailure) {
-        let operation = self.healing.exchanges.remove(index)
-        self.counters.exchangesFailed += 1
-        self.counters.keysRepaired += operation.keysRepaired
-        self.onExchangeOver(operation, inSync: false, failure: failure)
+    private func onExchangeFailed(_ index: Int, _ failure: ExchangeFailure, _ host: inout Host) {
+        let operation = self.led.remove(index)
+        host.counters.exchangesFailed += 1
+        host.counters.keysRepaired += operation.keysRepaired
+        host.onExchangeOver(operation, inSync: false, failure: failure)
     }
 
     /// Ends exchanges whose answer does not come, and lets those go on that waited for better times.
-    mutating func expireExchanges() {
-        let now = self.now
-        guard self.healing.exchanges.count > 0 else { return }
-        self.found.removeAll(keepingCapacity: true)
-        let mayGoOn = !self.mustYield
-        self.healing.exchanges.indices(into: &self.found) { now.instant >= $0.deadline || (mayGoOn && $0.held != nil) }
-        let concerned = self.found
-        for index in concerned {
-            if let held = self.healing.exchanges[index].held {
-                if !self.mustWait(index, held) { self.fetchPage(index, held) }
+    func expire(_ host: inout Host) {
+        let now = host.now
+        guard self.led.count > 0 else { return }
+        var found: [Int] = []
+        let mayGoOn = !self.mustYield(host)
+        self.led.indices(into: &found) { now.instant >= $0.deadline || (mayGoOn && $0.held != nil) }
+        for index in found {
+            if let held = self.led[index].held {
+                if !self.mustWait(index, held, host) { self.fetchPage(index, held, &host) }
             } else {
-                let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
-                self.follow(index, next)
+                let next = self.led[index].machine.onFailure(.noAnswer)
+                self.follow(index, next, &host)
             }
         }
     }
 
     /// `node` can no longer be reached.
-    mutating func failExchanges(with node: NodeID) {
-        self.found.removeAll(keepingCapacity: true)
-        self.healing.exchanges.indices(into: &self.found) { $0.peer == node }
-        let concerned = self.found
-        for index in concerned {
-            let next = self.healing.exchanges[index].machine.onFailure(.noAnswer)
-            self.follow(index, next)
+    func fail(with node: NodeID, _ host: inout Host) {
+        var found: [Int] = []
+        self.led.indices(into: &found) { $0.peer == node }
+        for index in found {
+            let next = self.led[index].machine.onFailure(.noAnswer)
+            self.follow(index, next, &host)
         }
-        self.found.removeAll(keepingCapacity: true)
-        self.healing.served.indices(into: &self.found) { $0.asker.isNode(node) }
-        for index in self.found { _ = self.healing.served.remove(index) }
+        var asked: [Int] = []
+        self.served.indices(into: &asked) { $0.asker.isNode(node) }
+        for index in asked { _ = self.served.remove(index) }
     }
 
     /// Whether exchanges must make room: clients wait too long, or the bytes of this second are used up. Where clients always wait
     /// long, as with slow disks, a tenth of each second is left to exchanges, so that nothing waits for ever.
-    var mustYield: Bool {
-        if self.healing.budget < 0 { return true }
+    func mustYield(_ host: borrowing Host) -> Bool {
+        if self.budget < 0 { return true }
         let second = TimeSpan.seconds(1).nanoseconds
-        return self.healing.foreground.nanoseconds > self.options.exchange.yieldAbove.nanoseconds
-            && self.clocks.lastTick.nanoseconds % second >= second / 10
+        return self.foreground.nanoseconds > host.options.exchange.yieldAbove.nanoseconds
+            && host.lastTick.nanoseconds % second >= second / 10
     }
 
-    /// A client's operation took `span`.
-    mutating func noteForeground(_ span: TimeSpan) {
-        let mean = self.healing.foreground.nanoseconds
-        self.healing.foreground = TimeSpan(nanoseconds: mean + (span.nanoseconds - mean) / 16)
-        self.healing.throttle.writes.record(span)
+    // MARK: - Serving the exchanges of other nodes
+
+    /// Another owner of a partition asks a question of its exchange.
+    func onQuestion(
+        from node: NodeID, _ tag: UInt64, _ step: UInt32, _ partition: Int, _ question: ExchangeQuestion,
+        _ host: inout Host
+    ) {
+        if host.otherRing != nil, let step = question.ringStep { host.visit(step) }
+        let asker = ExchangeAsker.node(node, tag: tag, step: step)
+        // The peer has not heard of the removal yet, and would rely on a copy that may never have been complete.
+        if host.isRemoved(host.me) { return self.reply(to: asker, .notReady, &host) }
+        if case .objects = question, self.throttle.delays(.serving, at: host.now.instant) {
+            return self.delayPage(question, of: partition, asker, &host)
+        }
+        self.admit(question, of: partition, asker, &host)
     }
 
-    /// Lets the measure of the clients' wait fade, and bytes be sent again.
-    mutating func raiseExchangeBudget(_ span: TimeSpan) {
-        self.healing.foreground = TimeSpan(
-            nanoseconds: self.healing.foreground.nanoseconds - self.healing.foreground.nanoseconds / 64)
-        self.earnExchangeBytes(span)
-        self.continueThrottle()
+    /// The first question about a partition waits for the transactions in it.
+    func admit(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker, _ host: inout Host) {
+        let shape = host.forest.shape
+        switch question {
+        case .root where partition < shape.partitionCount, .gatedRoot where partition < shape.partitionCount,
+            .objects(_, _, nil) where partition < shape.partitionCount:
+            host.answerAfterTransactions(
+                .exchange(question, partition: partition, asker), about: shape.tokens(of: partition))
+        default: self.respond(to: question, of: partition, asker, &host)
+        }
     }
+
+    func reply(to asker: ExchangeAsker, _ answer: ExchangeAnswer, _ host: inout Host) {
+        switch asker {
+        case .node(let node, let tag, let step): host.say(node, .exchanged(tag: tag, step: step, answer))
+        case .client(let target): host.answer(target, .compared(answer))
+        }
+    }
+
+    func respond(to question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker, _ host: inout Host) {
+        let forest = host.forest
+        switch question {
+        case .root(let root), .gatedRoot(let root):
+            switch forest.answer(root: root, of: partition) {
+            case .same: self.reply(to: asker, .same, &host)
+            case .inners(let words): self.reply(to: asker, .inners(words), &host)
+            case .notReady:
+                // A peer would keep waiting for a tree that cannot be built.
+                if case .node = asker, host.isTreeDamaged(partition) {
+                    return self.reply(to: asker, .overloaded, &host)
+                }
+                self.reply(to: asker, .notReady, &host)
+            }
+        case .leaves(let mask):
+            guard let groups = forest.leaves(of: partition, mask: mask) else {
+                return self.reply(to: asker, .notReady, &host)
+            }
+            self.reply(to: asker, .leaves(groups.flatMap(\.leaves)), &host)
+        case .suspect(let leaf):
+            guard partition < forest.shape.partitionCount, leaf < MerkleShape.leavesPerPartition else { return }
+            host.suspect(LeafID(partition: partition, leaf: Int(leaf)))
+        case .keys, .records, .merge, .objects:
+            guard host.inFlight < host.options.inFlightMax, self.served.count < host.options.exchange.servedMax,
+                self.mergesServed < host.options.exchange.servedWorkMax
+            else {
+                host.counters.overloaded += 1
+                return self.reply(to: asker, .overloaded, &host)
+            }
+            self.serve(question, asker, &host)
+        }
+    }
+
+    private func serve(_ question: ExchangeQuestion, _ asker: ExchangeAsker, _ host: inout Host) {
+        switch question {
+        case .keys(let first, let last, let after), .objects(let first, let last, let after):
+            guard first <= last else {
+                host.counters.malformedMessages += 1
+                return self.reply(to: asker, .notReady, &host)
+            }
+            var range = ObjectRange(first: first, last: last)
+            range.after = after
+            range.countMax = ExchangeMachine.pageMaxDefault
+            if case .objects = question {
+                range.shape = .records
+                range.bytesMax = host.options.exchange.batchBytesMax
+            }
+            let work = host.diskTag(.served(.list(asker, isWhole: range.shape == .records)))
+            host.store(.list(work, range))
+        case .records(let names):
+            guard !names.isEmpty else { return self.reply(to: asker, .records([]), &host) }
+            let index = self.served.place(
+                ServedExchange(
+                    asker: asker, pending: 0, rest: names[...], records: [], isMerge: false))
+            self.readOn(index, &host)
+        case .merge(let records):
+            guard !records.isEmpty else { return }
+            let index = self.served.place(
+                ServedExchange(asker: asker, pending: records.count, rest: [], records: [], isMerge: true))
+            guard host.mergeRecords(records, from: .servedExchange(self.served.tag(index))) == .accepted else {
+                _ = self.served.remove(index)
+                host.counters.diskFull += 1
+                return self.reply(to: asker, .overloaded, &host)
+            }
+            self.mergesServed += records.count
+        case .root, .gatedRoot, .leaves, .suspect: break
+        }
+    }
+
+    /// The disk has answered.
+    func onServedDiskReply(_ work: ServedWork, _ outcome: StorageOutcome, _ host: inout Host) {
+        switch work {
+        case .list(let asker, let isWhole): self.onServedList(asker, isWhole: isWhole, outcome, &host)
+        case .read(let served, let place): self.onServedRead(served, place: place, outcome, &host)
+        case .merge(let served, let name): self.onServedMerge(served, name, outcome, &host)
+        }
+    }
+
+    private func onServedList(_ asker: ExchangeAsker, isWhole: Bool, _ outcome: StorageOutcome, _ host: inout Host) {
+        guard case .listed(let page) = outcome else {
+            if case .client(let target) = asker { return host.answer(target, .failed(.corrupt)) }
+            return self.reply(to: asker, .notReady, &host)
+        }
+        let entries = self.soundEntries(of: page, &host)
+        let answer: ExchangeAnswer
+        if entries.isEmpty, !page.isComplete {
+            // Nothing of it can be read, and it leads no further: the exchange is tried again when it was healed.
+            answer = .overloaded
+        } else if isWhole {
+            let sound = page.entries.filter { $0.digest != nil }
+            let records = sound.map { NamedRecord(name: $0.name, record: $0.record) }
+            if case .node = asker { self.notePage(records, .serving, &host) }
+            answer = .objects(records, isComplete: page.isComplete)
+        } else {
+            answer = .keys(entries, isComplete: page.isComplete)
+        }
+        self.reply(to: asker, answer, &host)
+    }
+
+    /// Reads as many of the records that another node asked for as seem to fit into an answer; few at first, for they may be long.
+    private func readOn(_ index: Int, _ host: inout Host) {
+        let tag = self.served.tag(index)
+        let known = self.served[index].records.count
+        let room = host.options.exchange.batchBytesMax - self.served[index].bytes
+        let fitting = ExchangeOptions.fitting(room, count: known, bytes: self.served[index].bytes)
+        let names = self.served[index].rest.prefix(fitting)
+        self.served[index].rest = self.served[index].rest.dropFirst(names.count)
+        self.served[index].pending = names.count
+        for (offset, name) in names.enumerated() {
+            self.served[index].records.append(NamedRecord(name: name, record: ByteBuffer()))
+            let work = host.diskTag(.served(.read(tag, place: known + offset)))
+            host.store(.read(work, name, .record))
+        }
+    }
+
+    /// The disk has read one of the records that another node asked for.
+    private func onServedRead(_ served: UInt64, place: Int, _ outcome: StorageOutcome, _ host: inout Host) {
+        guard let index = self.served.index(of: served) else { return }
+        let name = self.served[index].records[place].name
+        switch outcome {
+        case .record(let record, _):
+            self.served[index].records[place] = NamedRecord(name: name, record: record)
+            self.served[index].bytes += self.served[index].records[place].bytes
+        case .refused: host.beginHeal(name)
+        default: break
+        }
+        self.endServed(index, &host)
+    }
+
+    /// The disk has merged one of the records that another node sent.
+    private func onServedMerge(_ served: UInt64, _ name: ObjectName, _ outcome: StorageOutcome, _ host: inout Host) {
+        var hasChanged = false
+        var hasFailed = false
+        switch outcome {
+        case .merged(_, let clash, let change):
+            hasChanged = change != nil
+            host.noteChange(change, of: name)
+            if clash { host.event(.dotClash(name.token)) }
+        case .refused(.prepared): hasFailed = true
+        case .refused(.corrupt):
+            hasFailed = true
+            host.beginHeal(name)
+        default:
+            hasFailed = true
+            host.counters.malformedMessages += 1
+        }
+        self.mergesServed -= 1
+        guard let index = self.served.index(of: served) else { return }
+        if hasFailed { self.served[index].hasLeftOut = true }
+        if hasChanged { self.served[index].merged += 1 }
+        self.endServed(index, &host)
+    }
+
+    /// Answers when the disk has nothing more to say.
+    private func endServed(_ index: Int, _ host: inout Host) {
+        self.served[index].pending -= 1
+        guard self.served[index].pending == 0 else { return }
+        if !self.served[index].rest.isEmpty,
+            self.served[index].bytes < host.options.exchange.batchBytesMax
+        {
+            return self.readOn(index, &host)
+        }
+        let served = self.served.remove(index)
+        let answer: ExchangeAnswer
+        if served.isMerge {
+            answer = served.hasLeftOut ? .mergedInPart(count: served.merged) : .merged(count: served.merged)
+        } else {
+            var bytes = 0
+            let fitting = served.records.prefix { entry in
+                defer { bytes += entry.bytes }
+                return bytes < host.options.exchange.batchBytesMax
+            }
+            answer = .records(Array(fitting))
+        }
+        self.reply(to: served.asker, answer, &host)
+    }
+
+    // MARK: - Pacing
+
+    /// Lets the measured latency of clients decay, and adds the bytes of the `span` that has passed to the budget.
+    func onTick(after span: TimeSpan, _ host: inout Host) {
+        self.foreground = TimeSpan(nanoseconds: self.foreground.nanoseconds - self.foreground.nanoseconds / 64)
+        self.earnExchangeBytes(span, &host)
+        self.continueThrottle(&host)
+    }
+
+    /// Lets exchanges send the bytes of `span`, which has passed.
+    ///
+    /// Short records never use up the bytes. So below the usual pace a tick in which an exchange was at work costs all the bytes that it
+    /// has at the usual one, and exchanges work for about that share of the time.
+    private func earnExchangeBytes(_ span: TimeSpan, _ host: inout Host) {
+        let usual = host.options.exchange.bytesPerSecond / 1_000 * min(max(0, span.wholeMilliseconds), 86_400_000)
+        let pace = Int64(host.options.pace)
+        let perSecond = host.options.exchange.bytesPerSecond * pace / 100
+        if pace < 100 {
+            var isAtWork = false
+            self.led.visit { if $0.held == nil { isAtWork = true } }
+            let least = min(self.budget, -perSecond * ExchangeOptions.restSecondsMax)
+            if isAtWork { self.budget = max(least, self.budget - usual) }
+        }
+        self.budget = min(perSecond / 10, self.budget + usual * pace / 100)
+    }
+
+    /// Accounts for a page by its number of keys or its bytes, whichever is closer to the limit of a page.
+    private func notePage(_ records: [NamedRecord], _ direction: TransferThrottle.Direction, _ host: inout Host) {
+        let bytes = records.reduce(0) { $0 + $1.bytes }
+        let permille = max(
+            records.count * 1_000 / ExchangeMachine.pageMaxDefault, bytes * 1_000 / host.options.exchange.batchBytesMax)
+        self.throttle.charge(direction, permille: permille * 100 / host.options.pace, at: host.now.instant)
+    }
+
+    /// Queues a request for a page, or rejects it if the queue is full.
+    private func delayPage(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker, _ host: inout Host)
+    {
+        guard self.delayedPages.count < host.options.exchange.servedMax else {
+            host.counters.overloaded += 1
+            return self.reply(to: asker, .overloaded, &host)
+        }
+        let deadline = host.now.instant.advanced(by: TransferThrottle.delayMax)
+        self.delayedPages.append(
+            DelayedPage(question: question, partition: partition, asker: asker, deadline: deadline))
+    }
+
+    /// Adjusts the throttle, and serves the requests that are due.
+    private func continueThrottle(_ host: inout Host) {
+        let now = host.now.instant
+        self.throttle.review(at: now)
+        // The cost of a page is known only after it has been read, so one page is released per tick.
+        var hasTurn = !self.throttle.delays(.serving, at: now)
+        while let page = self.delayedPages.first, hasTurn || now >= page.deadline {
+            hasTurn = false
+            self.delayedPages.removeFirst()
+            self.admit(page.question, of: page.partition, page.asker, &host)
+        }
+    }
+}
+
+extension ExchangeQuestion {
+    /// The point of a change of the ring that the question may be.
+    fileprivate var ringStep: RingStep? {
+        switch self {
+        case .root: .rootAsked
+        case .keys: .keysAsked
+        case .records: .recordsAsked
+        case .objects: .objectsAsked
+        case .gatedRoot, .leaves, .merge, .suspect: nil
+        }
+    }
+}
+
+extension ExchangeAnswer {
+    /// The inner nodes of a partition without objects.
+    fileprivate static let emptyInners = [UInt64](repeating: 0, count: MerkleShape.fanOut)
 }

@@ -2,48 +2,140 @@ import GyreBase
 import GyreMerkle
 import GyreMessages
 import GyreRing
+import GyreStorage
 import NIOCore
 
-/// When partitions are compared: by rounds that nobody asks for, and by repairs that an operator asks for.
-extension Node {
+/// What `Repairs` needs from its node.
+protocol RepairHost: NodeContext, ~Copyable {
+    var forest: MerkleForest { get }
+    /// Whether exchanges must pause in favor of clients.
+    var mustYield: Bool { get }
+    /// The number of exchanges that this node leads within its region.
+    var localExchangeCount: Int { get }
+    var removedNodes: [NodeID] { get }
+    /// Whether a ring change is changing N.
+    var isChangingReplicas: Bool { get }
+
+    func isTreeDamaged(_ partition: Int) -> Bool
+    func isPeerRebuilding(_ node: NodeID) -> Bool
+    func nameOf(_ node: NodeID) -> String
+    /// The owners of a partition before the ring change.
+    func baseOwners(of partition: Int) -> ArraySlice<NodeID>
+    func visitExchanges(_ body: (borrowing ExchangeOperation) -> Void)
+
+    /// Returns false if the local tree of the partition is not built yet.
+    mutating func beginExchange(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose) -> Bool
+    /// Reports a successful comparison to the mechanism that planned it.
+    mutating func noteCompared(_ operation: ExchangeOperation)
+    mutating func onMissedWrite(in partition: Int, by owner: NodeID)
+    /// Removes the identity that this node had before it lost its disk.
+    mutating func retireReplaced()
+    mutating func visit(_ step: RingStep)
+}
+
+/// Decides when partitions are compared: in periodic rounds, in an operator's repair, to rebuild a lost disk, and in the
+/// plans of other mechanisms (docs/internals/repair.md).
+final class Repairs<Host: RepairHost & ~Copyable> {
+    /// When the periodic rounds continue, and with which partition.
+    private var roundAt = Instant.start
+    private var roundPartition = 0
+    private var plans: [ComparisonPlan] = []
+    /// The repairs that were started on this node.
+    private var runs: [RepairRun] = []
+    /// This node's finished parts of repairs, in case their coordinator has missed the report.
+    private var finishedParts: [(id: UInt64, counts: RepairCounts)] = []
+    /// Whether this node replaces a lost disk, and does not have all its data yet.
+    private(set) var mustRebuild: Bool
+    /// The progress of that rebuild; nil until the ring is known.
+    private var rebuild: Rebuild?
+
+    init(mustRebuild: Bool) { self.mustRebuild = mustRebuild }
+
+    // MARK: - Queries
+
+    /// Whether the local replica of a partition may still lack acknowledged writes.
+    func isRebuilding(_ partition: Int) -> Bool {
+        guard self.mustRebuild else { return false }
+        return self.rebuild.map { $0.waiting[partition] != nil } ?? true
+    }
+
+    /// Whether the rebuild has compared a partition with any owner.
+    func hasBegunRebuilding(_ partition: Int) -> Bool { self.rebuild?.compared[partition] != nil }
+
+    /// The progress of a plan; nil if it has ended or was never made.
+    func counts(of purpose: ExchangePurpose) -> RepairCounts? { self.plans.first { $0.purpose == purpose }?.counts }
+
+    func checkInvariants() throws(InvariantViolation) {
+        try require(self.mustRebuild || self.rebuild == nil, "a complete disk is being rebuilt")
+        try require(self.runs.count <= RepairRun.runsMax, "too many repairs are remembered")
+        try require(self.finishedParts.count <= RepairRun.runsMax, "too many finished repairs are remembered")
+    }
+
+    // MARK: - Commands
+
+    /// Adds a plan, whose comparisons begin with the next tick.
+    func add(_ plan: ComparisonPlan) { self.plans.append(plan) }
+
+    /// Abandons plans. Their exchanges in flight run to their end.
+    func abandonPlans(where matches: (ExchangePurpose) -> Bool) { self.plans.removeAll { matches($0.purpose) } }
+
+    func beginRebuild() { self.mustRebuild = true }
+
+    func abandonRebuild() {
+        self.mustRebuild = false
+        self.rebuild = nil
+        self.abandonPlans { $0 == .rebuild }
+    }
+
+    /// Ends the pause between rounds, which was computed for another interval.
+    func endPause(at now: Instant) { self.roundAt = min(self.roundAt, now) }
+
+    /// Continues the periodic rounds, the rebuild and all plans. Called with every tick.
+    func onTick(random: inout SeededRandom, _ host: inout Host) {
+        self.continueRounds(random: &random, &host)
+        self.continueRebuild(&host)
+        self.continuePlans(&host)
+    }
+
+    // MARK: - Periodic rounds
+
     /// Of two owners of a partition one leads their exchange, so that they do not meet in the middle.
-    private func leads(_ partition: Int, against peer: NodeID) -> Bool {
-        partition.isMultiple(of: 2) == (self.me < peer)
+    private func leads(_ partition: Int, against peer: NodeID, _ host: borrowing Host) -> Bool {
+        partition.isMultiple(of: 2) == (host.me < peer)
     }
 
     /// The other owners of a partition with whom this node leads the exchange; none unless it is an owner itself.
-    private func peersLed(_ partition: Int) -> [NodeID] {
-        guard !self.ring.members.isEmpty else { return [] }
-        let owners = self.ring.owners(of: PartitionID(index: partition))
-        guard owners.contains(self.me) else { return [] }
-        return owners.filter { $0 != self.me && self.leads(partition, against: $0) }
+    private func peersLed(_ partition: Int, _ host: borrowing Host) -> [NodeID] {
+        guard !host.ring.members.isEmpty else { return [] }
+        let owners = host.ring.owners(of: PartitionID(index: partition))
+        guard owners.contains(host.me) else { return [] }
+        return owners.filter { $0 != host.me && self.leads(partition, against: $0, host) }
     }
 
     /// Begins the next exchanges of the rounds that are always going on.
-    mutating func continueRounds(random: inout SeededRandom) {
-        guard self.options.trees.isOn, self.options.exchange.hasRounds, self.now.instant >= self.healing.roundAt,
-            !self.ring.members.isEmpty, !self.draining, !self.healing.mustRebuild
+    private func continueRounds(random: inout SeededRandom, _ host: inout Host) {
+        guard host.options.trees.isOn, host.options.exchange.hasRounds, host.now.instant >= self.roundAt,
+            !host.ring.members.isEmpty, !host.draining, !self.mustRebuild
         else {
             return
         }
-        let partitions = self.options.partitionCount
-        if self.healing.roundAt == .start {
+        let partitions = host.options.partitionCount
+        if self.roundAt == .start {
             // Nodes that start together do not compare together.
-            self.healing.roundPartition = Int(random.below(UInt64(partitions)))
+            self.roundPartition = Int(random.below(UInt64(partitions)))
         }
-        let pause = self.options.exchange.interval.nanoseconds / Int64(partitions)
+        let pause = host.options.exchange.interval.nanoseconds / Int64(partitions)
         // Between half and one and a half of the pause, which on average is the pause.
         let jittered = pause / 2 + random.within(0...max(0, pause))
-        self.healing.roundAt = self.now.instant.advanced(by: TimeSpan(nanoseconds: max(1, jittered)))
-        let remoteCount = self.regions.remotes.reduce(0) { $0 + $1.comparison.active }
-        guard self.healing.exchanges.count - remoteCount < self.options.exchange.backgroundMax, !self.mustYield else {
+        self.roundAt = host.now.instant.advanced(by: TimeSpan(nanoseconds: max(1, jittered)))
+        guard host.localExchangeCount < host.options.exchange.backgroundMax, !host.mustYield else {
             return
         }
-        let partition = self.healing.roundPartition
-        self.healing.roundPartition = (partition + 1) % partitions
+        let partition = self.roundPartition
+        self.roundPartition = (partition + 1) % partitions
         // A lost disk is filled by its own comparisons, which its operator reads the count of.
-        for peer in self.peersLed(partition) where self.isReachable(peer) && !self.isPeerRebuilding(peer) {
-            _ = self.beginExchange(partition, with: peer, for: .round)
+        for peer in self.peersLed(partition, host) where host.isReachable(peer) && !host.isPeerRebuilding(peer) {
+            _ = host.beginExchange(partition, with: peer, for: .round)
         }
     }
 
@@ -53,279 +145,386 @@ extension Node {
     private static func isFree(repair id: UInt64) -> Bool { (1...UInt64.max - (1 << 20)).contains(id) }
 
     /// A client starts a repair on this node.
-    mutating func startRepair(_ request: RepairRequest, _ target: ReplyTarget) {
+    func start(_ request: RepairRequest, _ target: ReplyTarget, _ host: inout Host) {
         guard Self.isFree(repair: request.id) else {
-            return self.answer(target, .failed(.badRequest("repair ID \(request.id) is reserved; use a different ID")))
+            return host.answer(target, .failed(.badRequest("repair ID \(request.id) is reserved; use a different ID")))
         }
-        if let partition = request.partition, Int(partition) >= self.options.partitionCount {
+        if let partition = request.partition, Int(partition) >= host.options.partitionCount {
             let reason =
-                "partition \(partition) does not exist; partitions are numbered 0 to \(self.options.partitionCount - 1)"
-            return self.answer(target, .failed(.badRequest(reason)))
+                "partition \(partition) does not exist; partitions are numbered 0 to \(host.options.partitionCount - 1)"
+            return host.answer(target, .failed(.badRequest(reason)))
         }
-        if let node = request.node, !self.ring.members.contains(where: { $0.node == node }) {
-            return self.answer(target, .failed(.badRequest("node \(self.nameOf(node)) does not own any partitions")))
+        if let node = request.node, !host.ring.members.contains(where: { $0.node == node }) {
+            return host.answer(target, .failed(.badRequest("node \(host.nameOf(node)) does not own any partitions")))
         }
-        guard self.options.trees.isOn else {
-            return self.answer(target, .failed(.badRequest("cannot repair: Merkle trees are disabled on this node")))
+        guard host.options.trees.isOn else {
+            return host.answer(target, .failed(.badRequest("cannot repair: Merkle trees are disabled on this node")))
         }
-        if !self.healing.repairRuns.contains(where: { $0.request.id == request.id }) {
-            if self.healing.repairRuns.count >= RepairRun.runsMax { self.healing.repairRuns.removeFirst() }
-            let parts = self.ring.members.map { RepairRun.Part(node: $0.node, heardAt: self.now.instant) }
-            self.healing.repairRuns.append(RepairRun(request: request, parts: parts, began: self.now.instant))
-            for member in self.ring.members where member.node != self.me {
-                self.send(member.node, .repair(.start(request)))
+        if !self.runs.contains(where: { $0.request.id == request.id }) {
+            if self.runs.count >= RepairRun.runsMax { self.runs.removeFirst() }
+            let parts = host.ring.members.map { RepairRun.Part(node: $0.node, heardAt: host.now.instant) }
+            self.runs.append(RepairRun(request: request, parts: parts, began: host.now.instant))
+            for member in host.ring.members where member.node != host.me {
+                host.send(member.node, .repair(.start(request)))
             }
-            self.joinRepair(request, for: self.me)
+            self.joinRepair(request, for: host.me, &host)
         }
-        self.answerRepair(request.id, target)
+        self.answerProgress(request.id, target, &host)
     }
 
     /// Tells a client how far a repair is.
-    mutating func answerRepair(_ id: UInt64, _ target: ReplyTarget) {
-        guard let run = self.healing.repairRuns.first(where: { $0.request.id == id }) else {
+    func answerProgress(_ id: UInt64, _ target: ReplyTarget, _ host: inout Host) {
+        guard let run = self.runs.first(where: { $0.request.id == id }) else {
             let reason =
                 "unknown repair ID: the repair was not started on this node, or the node no longer has a record of it"
-            return self.answer(target, .failed(.badRequest(reason)))
+            return host.answer(target, .failed(.badRequest(reason)))
         }
-        let silent = run.parts.filter { !$0.isOver && !self.isReachable($0.node) }
-        self.answer(target, .repairing(run.counts, isOver: self.isOver(run), silent: silent.map(\.node)))
+        let silent = run.parts.filter { !$0.isOver && !host.isReachable($0.node) }
+        host.answer(target, .repairing(run.counts, isOver: self.isOver(run, host), silent: silent.map(\.node)))
     }
 
     /// Whether every node has done its part, or is waited for no more.
-    func isOver(_ run: RepairRun) -> Bool {
+    private func isOver(_ run: RepairRun, _ host: borrowing Host) -> Bool {
         run.parts.allSatisfy { part in
-            part.isOver || !self.isReachable(part.node) && self.now.instant.since(part.heardAt) > RepairRun.absence
+            part.isOver || !host.isReachable(part.node) && host.now.instant.since(part.heardAt) > RepairRun.absence
         }
     }
 
     /// A client stops a repair.
-    mutating func cancelRepair(_ id: UInt64, _ target: ReplyTarget) {
-        for member in self.ring.members where member.node != self.me {
-            self.send(member.node, .repair(.cancel(id: id)))
+    func cancel(_ id: UInt64, _ target: ReplyTarget, _ host: inout Host) {
+        for member in host.ring.members where member.node != host.me {
+            host.send(member.node, .repair(.cancel(id: id)))
         }
-        self.leaveRepair(id)
-        self.answerRepair(id, target)
+        self.leaveRepair(id, &host)
+        self.answerProgress(id, target, &host)
     }
 
     /// Another node says something about a repair.
-    mutating func onRepair(from node: NodeID, _ message: RepairMessage) {
+    func onMessage(from node: NodeID, _ message: RepairMessage, _ host: inout Host) {
         switch message {
-        case .start(let request): self.joinRepair(request, for: node)
-        case .cancel(let id): self.leaveRepair(id)
-        case .missed(let owner, let partition): self.handoff.onMissedWrite(in: Int(partition), by: owner, &self)
+        case .start(let request): self.joinRepair(request, for: node, &host)
+        case .cancel(let id): self.leaveRepair(id, &host)
+        case .missed(let owner, let partition): host.onMissedWrite(in: Int(partition), by: owner)
         case .counts(let id, let counts, let isOver):
-            guard let run = self.healing.repairRuns.firstIndex(where: { $0.request.id == id }),
-                let part = self.healing.repairRuns[run].parts.firstIndex(where: { $0.node == node })
+            guard let run = self.runs.firstIndex(where: { $0.request.id == id }),
+                let part = self.runs[run].parts.firstIndex(where: { $0.node == node })
             else { return }
-            self.healing.repairRuns[run].parts[part] = RepairRun.Part(
-                node: node, counts: counts, isOver: isOver, heardAt: self.now.instant)
+            self.runs[run].parts[part] = RepairRun.Part(
+                node: node, counts: counts, isOver: isOver, heardAt: host.now.instant)
         }
     }
 
-    private mutating func joinRepair(_ request: RepairRequest, for coordinator: NodeID) {
-        if let done = self.healing.repairsDone.first(where: { $0.id == request.id }) {
+    private func joinRepair(_ request: RepairRequest, for coordinator: NodeID, _ host: inout Host) {
+        if let done = self.finishedParts.first(where: { $0.id == request.id }) {
             let message = RepairMessage.counts(id: done.id, done.counts, isOver: true)
-            return self.send(coordinator, .repair(message))
+            return host.send(coordinator, .repair(message))
         }
-        guard !self.healing.plans.contains(where: { $0.purpose.repair?.id == request.id }),
-            self.healing.plans.count < RepairRun.runsMax
+        guard !self.plans.contains(where: { $0.purpose.repair?.id == request.id }),
+            self.plans.count < RepairRun.runsMax
         else { return }
         var part = ComparisonPlan(
             purpose: .repair(request), coordinator: coordinator, pairs: [],
-            patientUntil: self.now.instant.advanced(by: self.options.exchange.buildPatience))
-        part.absenceUntil = self.now.instant.advanced(by: RepairRun.absence)
-        let wanted = request.partition.map { Int($0)..<Int($0) + 1 } ?? 0..<self.options.partitionCount
-        for partition in wanted.clamped(to: 0..<self.options.partitionCount) {
-            for peer in self.peersLed(partition) where request.node.map({ $0 == self.me || $0 == peer }) ?? true {
+            patientUntil: host.now.instant.advanced(by: host.options.exchange.buildPatience))
+        part.absenceUntil = host.now.instant.advanced(by: RepairRun.absence)
+        let wanted = request.partition.map { Int($0)..<Int($0) + 1 } ?? 0..<host.options.partitionCount
+        for partition in wanted.clamped(to: 0..<host.options.partitionCount) {
+            for peer in self.peersLed(partition, host) where request.node.map({ $0 == host.me || $0 == peer }) ?? true {
                 part.pairs.append((partition, peer))
             }
         }
         // The last is the first to be compared.
-        part.pairs = part.pairs.map { (turn: self.turn($0), pair: $0) }
+        part.pairs = part.pairs.map { (turn: self.turn($0, host), pair: $0) }
             .sorted { ($0.turn, $0.pair.partition, $0.pair.peer) > ($1.turn, $1.pair.partition, $1.pair.peer) }
             .map(\.pair)
         part.counts.planned = UInt64(part.pairs.count)
-        part.counts.rootsBefore = self.sumOfRoots
-        self.countRebuild(into: &part)
-        self.healing.plans.append(part)
-        self.continueRepairs()
+        part.counts.rootsBefore = self.sumOfRoots(host)
+        self.countRebuild(into: &part, host)
+        self.plans.append(part)
+        self.continuePlans(&host)
     }
 
     /// When a comparison's turn comes in a repair of everything, 0 to Q − 1. Comparisons of one partition are far apart, on
     /// whatever nodes they are led: at the same time, two of them would send a third owner the same objects.
-    private func turn(_ pair: (partition: Int, peer: NodeID)) -> Int {
-        let owners = self.ring.owners(of: PartitionID(index: pair.partition))
-        let places = owners.enumerated().filter { $0.element == self.me || $0.element == pair.peer }.map(\.offset)
+    private func turn(_ pair: (partition: Int, peer: NodeID), _ host: borrowing Host) -> Int {
+        let owners = host.ring.owners(of: PartitionID(index: pair.partition))
+        let places = owners.enumerated().filter { $0.element == host.me || $0.element == pair.peer }.map(\.offset)
         let kind = places.reduce(0, +) % max(1, owners.count)
-        let distance = self.options.partitionCount / max(1, owners.count)
-        return (pair.partition + kind * distance) % self.options.partitionCount
+        let distance = host.options.partitionCount / max(1, owners.count)
+        return (pair.partition + kind * distance) % host.options.partitionCount
     }
 
-    private mutating func leaveRepair(_ id: UInt64) {
-        for run in self.healing.repairRuns.indices where self.healing.repairRuns[run].request.id == id {
-            for part in self.healing.repairRuns[run].parts.indices
-            where !self.healing.repairRuns[run].parts[part].isOver {
-                self.healing.repairRuns[run].parts[part].isOver = true
-                self.healing.repairRuns[run].parts[part].heardAt = self.now.instant
+    private func leaveRepair(_ id: UInt64, _ host: inout Host) {
+        for run in self.runs.indices where self.runs[run].request.id == id {
+            for part in self.runs[run].parts.indices
+            where !self.runs[run].parts[part].isOver {
+                self.runs[run].parts[part].isOver = true
+                self.runs[run].parts[part].heardAt = host.now.instant
             }
         }
-        guard let index = self.healing.plans.firstIndex(where: { $0.purpose.repair?.id == id }) else { return }
+        guard let index = self.plans.firstIndex(where: { $0.purpose.repair?.id == id }) else { return }
         // They stay planned: that they were not done is how everybody sees that the repair was stopped.
-        self.healing.plans[index].pairs = []
+        self.plans[index].pairs = []
     }
 
     /// The roots of all owned partitions in one number: equal before and after when nothing changed.
-    private var sumOfRoots: UInt64 {
+    private func sumOfRoots(_ host: borrowing Host) -> UInt64 {
         var sum: UInt64 = 0
-        for partition in 0..<self.options.partitionCount {
-            sum = sum &+ StableHash.xxh3(self.trees.root(of: partition) ?? 0, seed: UInt64(partition))
+        for partition in 0..<host.options.partitionCount {
+            sum = sum &+ StableHash.xxh3(host.forest.root(of: partition) ?? 0, seed: UInt64(partition))
         }
         return sum
     }
 
     /// Begins comparisons of repairs as far as their limit allows, and reports.
-    mutating func continueRepairs() {
-        self.remindParts()
-        guard !self.healing.plans.isEmpty else { return }
-        for index in self.healing.plans.indices {
-            self.beginPairs(of: index)
-            self.report(index)
+    private func continuePlans(_ host: inout Host) {
+        self.remindParts(&host)
+        guard !self.plans.isEmpty else { return }
+        for index in self.plans.indices {
+            self.beginPairs(of: index, &host)
+            self.report(index, &host)
         }
-        for part in self.healing.plans where self.isOver(part) {
+        for part in self.plans where self.isFinished(part, host) {
             guard let id = part.purpose.repair?.id else { continue }
-            if self.healing.repairsDone.count >= RepairRun.runsMax { self.healing.repairsDone.removeFirst() }
-            self.healing.repairsDone.append((id, self.countsNow(of: part)))
+            if self.finishedParts.count >= RepairRun.runsMax { self.finishedParts.removeFirst() }
+            self.finishedParts.append((id, self.countsNow(of: part, host)))
         }
-        let over = self.healing.plans.filter { self.isOver($0) }.map(\.purpose)
-        self.healing.plans.removeAll { over.contains($0.purpose) }
+        let over = self.plans.filter { self.isFinished($0, host) }.map(\.purpose)
+        self.plans.removeAll { over.contains($0.purpose) }
     }
 
     /// Asks nodes again that owe a word about their part of a repair.
-    private mutating func remindParts() {
-        for run in self.healing.repairRuns.indices {
-            for part in self.healing.repairRuns[run].parts.indices {
-                let known = self.healing.repairRuns[run].parts[part]
-                guard !known.isOver, known.node != self.me, self.isReachable(known.node),
-                    self.now.instant.since(known.heardAt) > RepairRun.patience
+    private func remindParts(_ host: inout Host) {
+        for run in self.runs.indices {
+            for part in self.runs[run].parts.indices {
+                let known = self.runs[run].parts[part]
+                guard !known.isOver, known.node != host.me, host.isReachable(known.node),
+                    host.now.instant.since(known.heardAt) > RepairRun.patience
                 else { continue }
-                self.healing.repairRuns[run].parts[part].heardAt = self.now.instant
-                self.send(known.node, .repair(.start(self.healing.repairRuns[run].request)))
+                self.runs[run].parts[part].heardAt = host.now.instant
+                host.send(known.node, .repair(.start(self.runs[run].request)))
             }
         }
     }
 
-    private mutating func beginPairs(of index: Int) {
-        guard self.now.instant >= self.healing.plans[index].retryAt, !self.draining else { return }
-        let purpose = self.healing.plans[index].purpose
-        let activeMax = purpose.isRingChange ? self.options.ringChange.fetchMax : self.options.exchange.repairMax
-        while self.healing.plans[index].active < activeMax, !self.mustYield,
-            let pair = self.takePair(of: index)
+    private func beginPairs(of index: Int, _ host: inout Host) {
+        guard host.now.instant >= self.plans[index].retryAt, !host.draining else { return }
+        let purpose = self.plans[index].purpose
+        let activeMax = purpose.isRingChange ? host.options.ringChange.fetchMax : host.options.exchange.repairMax
+        while self.plans[index].active < activeMax, !host.mustYield,
+            let pair = self.takePair(of: index, &host)
         {
             if purpose == .rebuild, self.isRebuildPairStale(pair) {
-                self.healing.plans[index].counts.planned &-= min(1, self.healing.plans[index].counts.planned)
-            } else if !self.isReachable(pair.peer) || purpose.isRingChange && self.isPeerRebuilding(pair.peer) {
-                if purpose.isRingChange { self.visit(.comparisonPostponed) }
-                if purpose.isVital || self.now.instant < self.healing.plans[index].absenceUntil {
-                    return self.postpone(index, pair)
+                self.plans[index].counts.planned &-= min(1, self.plans[index].counts.planned)
+            } else if !host.isReachable(pair.peer) || purpose.isRingChange && host.isPeerRebuilding(pair.peer) {
+                if purpose.isRingChange { host.visit(.comparisonPostponed) }
+                if purpose.isVital || host.now.instant < self.plans[index].absenceUntil {
+                    return self.postpone(index, pair, &host)
                 }
-                self.healing.plans[index].counts.failed += 1
-            } else if self.beginExchange(pair.partition, with: pair.peer, for: purpose) {
-                self.healing.plans[index].active += 1
-                if purpose.isRingChange { self.visit(.comparisonBegun) }
-            } else if !purpose.isVital, self.trees.isDamaged(pair.partition) {
-                self.healing.plans[index].counts.failed += 1
+                self.plans[index].counts.failed += 1
+            } else if host.beginExchange(pair.partition, with: pair.peer, for: purpose) {
+                self.plans[index].active += 1
+                if purpose.isRingChange { host.visit(.comparisonBegun) }
+            } else if !purpose.isVital, host.isTreeDamaged(pair.partition) {
+                self.plans[index].counts.failed += 1
             } else {
-                return self.postpone(index, pair)
+                return self.postpone(index, pair, &host)
             }
         }
     }
 
     /// The next comparison to begin. A ring change compares a partition with one owner at a time, because concurrent
     /// comparisons would each copy all of it.
-    private mutating func takePair(of index: Int) -> (partition: Int, peer: NodeID)? {
-        let purpose = self.healing.plans[index].purpose
-        guard purpose.isRingChange else { return self.healing.plans[index].pairs.popLast() }
+    private func takePair(of index: Int, _ host: inout Host) -> (partition: Int, peer: NodeID)? {
+        let purpose = self.plans[index].purpose
+        guard purpose.isRingChange else { return self.plans[index].pairs.popLast() }
         var busy: [Int] = []
-        self.healing.exchanges.visit { if $0.purpose == purpose { busy.append($0.partition) } }
-        let place = self.healing.plans[index].pairs.lastIndex { !busy.contains($0.partition) }
+        host.visitExchanges { if $0.purpose == purpose { busy.append($0.partition) } }
+        let place = self.plans[index].pairs.lastIndex { !busy.contains($0.partition) }
         guard let place else { return nil }
-        return self.healing.plans[index].pairs.remove(at: place)
+        return self.plans[index].pairs.remove(at: place)
     }
 
     /// A tree is not built yet: the comparison is tried again later, as long as patience lasts.
-    private mutating func postpone(_ index: Int, _ pair: (partition: Int, peer: NodeID)) {
-        if self.now.instant < self.healing.plans[index].patientUntil {
-            self.healing.plans[index].pairs.insert(pair, at: 0)
-            self.healing.plans[index].retryAt = self.now.instant.advanced(by: ComparisonPlan.retryPause)
+    private func postpone(_ index: Int, _ pair: (partition: Int, peer: NodeID), _ host: inout Host) {
+        if host.now.instant < self.plans[index].patientUntil {
+            self.plans[index].pairs.insert(pair, at: 0)
+            self.plans[index].retryAt = host.now.instant.advanced(by: ComparisonPlan.retryPause)
         } else {
-            self.healing.plans[index].counts.failed += 1
+            self.plans[index].counts.failed += 1
         }
     }
 
     /// Tells whoever started a repair how far this node's part is.
-    private mutating func report(_ index: Int) {
-        guard let id = self.healing.plans[index].purpose.repair?.id else { return }
-        let isOver = self.isOver(self.healing.plans[index])
-        guard isOver || self.now.instant >= self.healing.plans[index].reportAt else { return }
-        self.healing.plans[index].reportAt = self.now.instant.advanced(by: .milliseconds(200))
-        if isOver { self.healing.plans[index].counts.rootsAfter = self.sumOfRoots }
-        let part = self.healing.plans[index]
-        let message = RepairMessage.counts(id: id, self.countsNow(of: part), isOver: isOver)
-        if part.coordinator == self.me {
-            self.onRepair(from: self.me, message)
+    private func report(_ index: Int, _ host: inout Host) {
+        guard let id = self.plans[index].purpose.repair?.id else { return }
+        let isOver = self.isFinished(self.plans[index], host)
+        guard isOver || host.now.instant >= self.plans[index].reportAt else { return }
+        self.plans[index].reportAt = host.now.instant.advanced(by: .milliseconds(200))
+        if isOver { self.plans[index].counts.rootsAfter = self.sumOfRoots(host) }
+        let part = self.plans[index]
+        let message = RepairMessage.counts(id: id, self.countsNow(of: part, host), isOver: isOver)
+        if part.coordinator == host.me {
+            self.onMessage(from: host.me, message, &host)
         } else {
-            self.send(part.coordinator, .repair(message))
+            host.send(part.coordinator, .repair(message))
         }
-    }
-
-    /// A record that differs could not be read, so a repair must not count this comparison as done.
-    mutating func noteUnreadableRecord(_ exchange: Int) {
-        if self.healing.exchanges[exchange].purpose.repair != nil { self.healing.exchanges[exchange].hasLeftOut = true }
     }
 
     /// An exchange is over, however it ended.
-    mutating func onExchangeOver(_ operation: ExchangeOperation, inSync: Bool, failure: ExchangeFailure?) {
+    func onExchangeOver(_ operation: ExchangeOperation, inSync: Bool, failure: ExchangeFailure?, _ host: inout Host) {
         let purpose = operation.purpose
-        if case .region(let region, let isDue) = purpose {
-            return self.onCompared(operation.partition, with: region, mustRepeat: isDue && failure != nil)
-        }
-        if purpose == .missedWrites {
-            return self.handoff.onMissedWritesCompared(operation, succeeded: failure == nil, &self)
-        }
-        if purpose.isHandover { return self.noteHandedOver(operation, succeeded: failure == nil) }
-        guard let index = self.healing.plans.firstIndex(where: { $0.purpose == purpose }) else { return }
-        self.healing.plans[index].active -= 1
+        guard let index = self.plans.firstIndex(where: { $0.purpose == purpose }) else { return }
+        self.plans[index].active -= 1
         // A repeated comparison finds the keys again that the first one has counted.
-        let isRepeat = self.healing.plans[index].repeats[operation.partition]?[operation.peer] != nil
-        for part in self.healing.plans.indices
-        where part == index || purpose == .rebuild && self.healing.plans[part].countsRebuild {
-            self.healing.plans[part].counts.add(
+        let isRepeat = self.plans[index].repeats[operation.partition]?[operation.peer] != nil
+        for part in self.plans.indices
+        where part == index || purpose == .rebuild && self.plans[part].countsRebuild {
+            self.plans[part].counts.add(
                 differing: isRepeat ? 0 : operation.keysDiffering, repaired: operation.keysRepaired,
                 bytes: operation.bytes)
         }
         let pair = (operation.partition, operation.peer)
         switch failure {
-        case nil where purpose.isVital && operation.hasLeftOut, .notReady: self.postpone(index, pair)
+        case nil where purpose.isVital && operation.hasLeftOut, .notReady: self.postpone(index, pair, &host)
         case nil where operation.hasLeftOut:
-            self.healing.plans[index].repeatOrFail(operation.partition, with: operation.peer, at: self.now.instant)
+            self.plans[index].repeatOrFail(operation.partition, with: operation.peer, at: host.now.instant)
         case nil:
-            if purpose == .rebuild { self.noteRebuilt(operation.partition, from: operation.peer) }
-            if purpose.isRingChange { self.noteSynced(operation) }
-            if purpose.closesFloor { self.noteComparedForFloor(operation) }
-            self.healing.plans[index].counts.compared += 1
-            if inSync, !isRepeat { self.healing.plans[index].counts.inSync += 1 }
+            if purpose == .rebuild { self.noteRebuilt(operation.partition, from: operation.peer, &host) }
+            host.noteCompared(operation)
+            self.plans[index].counts.compared += 1
+            if inSync, !isRepeat { self.plans[index].counts.inSync += 1 }
         default:
-            if purpose.isRingChange { self.visit(.comparisonFailed) }
+            if purpose.isRingChange { host.visit(.comparisonFailed) }
             // What was settled stays settled; another attempt goes on from there.
-            if self.isReachable(operation.peer) && !operation.wasListingRefused || purpose.isVital {
-                self.postpone(index, pair)
+            if host.isReachable(operation.peer) && !operation.wasListingRefused || purpose.isVital {
+                self.postpone(index, pair, &host)
             } else {
-                self.healing.plans[index].counts.failed += 1
+                self.plans[index].counts.failed += 1
             }
         }
         if purpose.closesFloor, failure != nil, operation.hasBegunListing {
-            self.healing.plans[index].retryAt = self.now.instant.advanced(by: OpenFloor.failurePause)
+            self.plans[index].retryAt = host.now.instant.advanced(by: OpenFloor.failurePause)
         }
-        self.continueRepairs()
+        self.continuePlans(&host)
+    }
+
+    /// Those that it coordinates, and its part of all.
+    func repairsUnderWay(_ host: borrowing Host) -> [RepairUnderWay] {
+        var repairs: [RepairUnderWay] = []
+        for run in self.runs where !self.isOver(run, host) {
+            repairs.append(
+                RepairUnderWay(request: run.request, coordinator: host.me, counts: run.counts, began: run.began))
+        }
+        for plan in self.plans {
+            guard let request = plan.purpose.repair else { continue }
+            repairs.append(
+                RepairUnderWay(request: request, coordinator: plan.coordinator, counts: plan.counts, began: nil))
+        }
+        return repairs
+    }
+
+    /// A repair that was started on this node, and how long it took or has taken so far.
+    func coordinatedRepair(_ id: UInt64, _ host: borrowing Host) -> (request: RepairRequest, duration: TimeSpan)? {
+        guard let run = self.runs.first(where: { $0.request.id == id }) else { return nil }
+        return (run.request, (self.isOver(run, host) ? run.ended : host.now.instant).since(run.began))
+    }
+
+    // MARK: - The rebuild of a lost disk
+
+    /// Begins to rebuild once the ring is known, and plans anew when a newer ring is heard of or somebody is banned: whom the
+    /// plan counts on may be gone for good, and has handed over what it held or lost it.
+    private func continueRebuild(_ host: inout Host) {
+        guard self.mustRebuild, host.ring.members.contains(where: { $0.node == host.me }) else { return }
+        let ground = Rebuild.Ground(ring: host.ring.hash, banned: host.removedNodes)
+        guard self.rebuild?.ground != ground else { return }
+        var rebuild = Rebuild(ground: ground, compared: self.rebuild?.compared ?? [:])
+        for partition in 0..<host.options.partitionCount {
+            let owners = host.ring.owners(of: PartitionID(index: partition))
+            guard owners.contains(host.me) else { continue }
+            // Who is out of the ring now may still hold what it has not handed over yet.
+            var before = self.rebuild?.waiting[partition] ?? []
+            if host.isChangingReplicas {
+                // What the lost disk had fetched for the next ring may be on owners of the base only.
+                let base = host.baseOwners(of: partition)
+                before += base.filter { !before.contains($0) }
+            }
+            let compared = rebuild.compared[partition] ?? []
+            let others = (owners + before.filter { !owners.contains($0) }).filter {
+                $0 != host.me && !compared.contains($0) && !host.isRemoved($0)
+            }
+            if !others.isEmpty { rebuild.waiting[partition] = others }
+        }
+        self.rebuild = rebuild
+        self.planRebuild(rebuild.waiting, &host)
+        self.endRebuildIfComplete(&host)
+    }
+
+    private func planRebuild(_ waiting: [Int: [NodeID]], _ host: inout Host) {
+        let index: Int
+        if let known = self.plans.firstIndex(where: { $0.purpose == .rebuild }) {
+            index = known
+        } else {
+            index = self.plans.count
+            self.plans.append(
+                ComparisonPlan(purpose: .rebuild, coordinator: host.me, pairs: [], patientUntil: .distantFuture))
+        }
+        let ownersMost = waiting.values.map(\.count).max() ?? 0
+        self.plans[index].pairs = ComparisonPlan.pairs(waiting, ownersMost: ownersMost)
+        let counts = self.plans[index].counts
+        self.plans[index].counts.planned =
+            counts.compared + counts.failed + UInt64(self.plans[index].pairs.count)
+    }
+
+    /// Whether nobody waits any more for a comparison of a rebuild: it was done under the plan before, or its peer is gone.
+    private func isRebuildPairStale(_ pair: (partition: Int, peer: NodeID)) -> Bool {
+        !(self.rebuild?.waiting[pair.partition]?.contains(pair.peer) ?? false)
+    }
+
+    /// A partition was compared with one of its owners.
+    private func noteRebuilt(_ partition: Int, from peer: NodeID, _ host: inout Host) {
+        self.rebuild?.compared[partition, default: []].append(peer)
+        guard var others = self.rebuild?.waiting[partition] else { return }
+        others.removeAll { $0 == peer }
+        self.rebuild?.waiting[partition] = others.isEmpty ? nil : others
+        self.endRebuildIfComplete(&host)
+    }
+
+    /// A repair of everything that finds this node rebuilding counts what that brings back, before and during it: an operator
+    /// who asks for the lost keys wants to read how many came, whichever comparison brought them. The comparisons of the
+    /// rebuild stay out of it; the repair makes its own.
+    private func countRebuild(into part: inout ComparisonPlan, _ host: borrowing Host) {
+        guard let request = part.purpose.repair, self.mustRebuild, !request.isDry, request.bucket == nil,
+            request.partition == nil,
+            request.node == nil || request.node == host.me
+        else { return }
+        part.countsRebuild = true
+        guard let rebuild = self.plans.first(where: { $0.purpose == .rebuild })?.counts else { return }
+        part.counts.add(
+            differing: rebuild.keysDiffering, repaired: rebuild.keysRepaired, bytes: rebuild.bytesSent)
+    }
+
+    /// Whether a part is over; one that counts the rebuild as well waits for what of that can go on, as long as patience lasts.
+    private func isFinished(_ part: ComparisonPlan, _ host: borrowing Host) -> Bool {
+        guard part.isOver, part.countsRebuild, self.mustRebuild, host.now.instant < part.patientUntil,
+            let rebuild = self.plans.first(where: { $0.purpose == .rebuild })
+        else { return part.isOver }
+        return rebuild.active == 0 && !rebuild.pairs.contains { host.isReachable($0.peer) }
+    }
+
+    /// The counts of a part, with what comparisons of the rebuild that are still under way have done.
+    private func countsNow(of part: ComparisonPlan, _ host: borrowing Host) -> RepairCounts {
+        var counts = part.counts
+        guard part.countsRebuild else { return counts }
+        host.visitExchanges { if $0.purpose == .rebuild { counts.add($0) } }
+        return counts
+    }
+
+    private func endRebuildIfComplete(_ host: inout Host) {
+        guard let rebuild = self.rebuild, rebuild.waiting.isEmpty, self.mustRebuild else { return }
+        self.mustRebuild = false
+        self.rebuild = nil
+        host.retireReplaced()
+        host.store(ByteBuffer(integer: UInt8(1)), as: .refilled)
+        host.event(.refilled)
     }
 }

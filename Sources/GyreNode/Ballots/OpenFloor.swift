@@ -33,7 +33,7 @@ extension Node {
     /// Plans the comparisons for an open floor. A ring change moves records between owners, so they start again after it.
     mutating func planFloorComparisons() {
         guard var floor = self.ballots.openFloor, floor.plan?.generation != self.ringChange.generation else { return }
-        self.healing.plans.removeAll { $0.purpose.closesFloor }
+        self.repairs.abandonPlans { $0.closesFloor }
         guard self.otherRing == nil else { return }
         var waiting: [Int: [NodeID]] = [:]
         for partition in 0..<self.options.partitionCount where floor.isOpen(in: partition) {
@@ -45,8 +45,8 @@ extension Node {
         floor.waiting = waiting
         self.ballots.openFloor = waiting.isEmpty ? nil : floor
         guard !waiting.isEmpty, self.options.trees.isOn, self.options.exchange.comparesMissedWrites else { return }
-        let pairs = self.roundsOfPairs(waiting, ownersMost: waiting.values.map(\.count).max() ?? 0)
-        self.healing.plans.append(
+        let pairs = ComparisonPlan.pairs(waiting, ownersMost: waiting.values.map(\.count).max() ?? 0)
+        self.repairs.add(
             ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: pairs, patientUntil: .distantFuture))
     }
 

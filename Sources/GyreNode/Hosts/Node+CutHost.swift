@@ -5,7 +5,7 @@ import GyreRing
 import GyreStorage
 
 extension Node: CutHost {
-    var canTakeCut: Bool { !self.isNoMember && !self.healing.mustRebuild && !self.isStalled }
+    var canTakeCut: Bool { !self.isNoMember && !self.repairs.mustRebuild && !self.isStalled }
     var merkleShape: MerkleShape { self.trees.shape }
     var reliableForest: MerkleForest { self.trees.reliableForest }
 

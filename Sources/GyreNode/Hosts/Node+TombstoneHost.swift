@@ -43,7 +43,7 @@ extension Node: TombstoneHost {
 
     var mayCollect: Bool {
         self.isRingSettled && self.ringChange.staged == self.ringChange.state && self.hasHandedOver
-            && !self.healing.mustRebuild && !self.draining && !self.isBanned && self.options.trees.isOn
+            && !self.repairs.mustRebuild && !self.draining && !self.isBanned && self.options.trees.isOn
             && self.areRegionsSettled
             && !self.ring.members.contains { self.isPeerRebuilding($0.node) }
     }

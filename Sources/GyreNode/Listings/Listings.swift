@@ -111,7 +111,7 @@ extension Node {
     private func ownersToList(_ partition: Int, needed: Int, leftOut: [NodeID]) -> [NodeID] {
         let replicas = ReplicaSet(owners: self.ring.owners(of: PartitionID(index: partition)))
         let usable = replicas.reachablePlaces { node in
-            self.isReachable(node) && !leftOut.contains(node) && !(node == self.me && self.healing.mustRebuild)
+            self.isReachable(node) && !leftOut.contains(node) && !(node == self.me && self.repairs.mustRebuild)
         }
         let avoided = self.avoidedPlaces(among: usable, of: replicas) { $0.count >= needed }
         return usable.subtracting(avoided).map { replicas.node(at: $0) }

@@ -19,7 +19,7 @@ extension Node {
             self.tellRing(to: node, wantsRest: true)
             return self.tell(node, tag, .refused)
         }
-        guard isSane, self.inFlight < self.options.inFlightMax, !self.healing.mustRebuild else {
+        guard isSane, self.inFlight < self.options.inFlightMax, !self.repairs.mustRebuild else {
             return self.tell(node, tag, .refused)
         }
         self.answerAfterTransactions(.list(question, node, tag: tag), about: question.from.first...question.last)

@@ -66,10 +66,9 @@ extension Node {
         case .get: self.gets.index(of: tag) != nil
         case .forward: self.forwards.index(of: tag) != nil
         case .diskWork: self.diskWork.index(of: tag) != nil
-        case .heal: self.healing.heals.index(of: tag) != nil
+        case .heal: self.heals.index(of: tag) != nil
         case .delivery: self.handoff.isDelivering(tag)
-        case .exchange: self.healing.exchanges.index(of: tag) != nil
-        case .served: self.healing.served.index(of: tag) != nil
+        case .exchange, .served: self.exchanges.isInFlight(tag)
         case .inspection: self.inspections.index(of: tag) != nil
         case .explain: self.explains.index(of: tag) != nil
         case .list: self.lists.index(of: tag) != nil
@@ -109,7 +108,7 @@ extension Node {
         case .get: self.gets.count
         case .forward: self.forwards.count + self.forwarding.heldCount
         case .diskWork: self.diskWork.count
-        case .heal: self.healing.heals.count
+        case .heal: self.heals.count
         case .list: self.lists.count
         case .lock: self.locks.count + self.ballots.sets.count
         case .transaction: self.transactions.count
@@ -157,14 +156,11 @@ extension Node {
         case .put: return self.puts.tags
         case .get: return self.gets.tags
         case .diskWork: return self.diskWork.tags
-        case .heal: return self.healing.heals.tags
+        case .heal: return self.heals.tags
         case .delivery: return self.handoff.deliveryTags
-        case .exchange:
-            // An exchange with another region compares only names.
-            var local: [Int] = []
-            self.healing.exchanges.indices(into: &local) { $0.purpose.region == nil }
-            return local.map { self.healing.exchanges.tag($0) }
-        case .served: return self.healing.served.tags
+        // An exchange with another region compares only names.
+        case .exchange: return self.exchanges.localTags
+        case .served: return self.exchanges.servedTags
         case .lock: return self.locks.allTags
         case .transaction: return self.transactions.underWay.sorted()
         // Received batches are awaited after the markers. Only the result of their merge is passed on.
@@ -276,7 +272,7 @@ extension Node {
             case .lock: self.expireLocks()
             case .heal: self.expireHeals()
             case .delivery: self.handoff.expireDeliveries(&self)
-            case .exchange: self.expireExchanges()
+            case .exchange: self.exchanges.expire(&self)
             case .explain: self.expireExplains()
             case .list: self.expireLists()
             case .clear: self.expireClears()
@@ -302,7 +298,7 @@ extension Node {
             case .forward: self.failForwards(to: node)
             case .heal: self.failHeals(at: node)
             case .delivery: self.handoff.failDeliveries(to: node, &self)
-            case .exchange: self.failExchanges(with: node)
+            case .exchange: self.exchanges.fail(with: node, &self)
             case .explain: self.failExplains(at: node)
             // A feed notices the loss at the next tick, and a fetch is retried at its deadline.
             case .region: break

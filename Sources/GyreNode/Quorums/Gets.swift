@@ -141,7 +141,7 @@ extension Node {
                 return self.answer(operation.target, .failed(failure))
             }
             self.counters.readsAnswered += 1
-            self.noteForegroundRead(since: operation.started)
+            self.exchanges.noteClientRead(latency: self.now.instant.since(operation.started))
             self.answer(
                 operation.target, self.found(record, operation.name, operation.wish, self.now.wall))
             self.noteSlow(operation, isDone: true)

@@ -15,7 +15,7 @@ extension Node {
 
     /// What `step` would answer to a get with R = 1; nil where it has to be asked. `record` gives what the own store holds, if that is at hand.
     package mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
-        guard !self.isNoMember, !self.healing.mustRebuild, !self.isLearningTime(at: now.instant),
+        guard !self.isNoMember, !self.repairs.mustRebuild, !self.isLearningTime(at: now.instant),
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,
             self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
         else { return nil }

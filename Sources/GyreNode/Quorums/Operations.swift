@@ -179,16 +179,6 @@ struct ForwardOperation {
     }
 }
 
-/// A corrupt record being fetched from every other owner.
-struct HealOperation {
-    let name: ObjectName
-    let owners: ArraySlice<NodeID>
-    let started: Instant
-    let deadline: Instant
-    var waiting: SlotSet
-    var merged: Siblings
-}
-
 extension ArraySlice<NodeID> {
     /// The place of `node` in a preference list, 0 to N − 1.
     func slot(of node: NodeID) -> Int? {

@@ -364,7 +364,7 @@ extension Node {
             self.counters.writesUnknown += 1
             response = .failed(.unknown(needed: needed, got: UInt8(acks)))
         }
-        self.noteForeground(self.now.instant.since(self.puts[index].started))
+        self.exchanges.noteClientWrite(latency: self.now.instant.since(self.puts[index].started))
         self.requestLog.finish(self.puts[index].id, response, at: self.now.instant)
         self.answer(self.puts[index].target, response)
         for target in self.puts[index].followers { self.answer(target, response) }

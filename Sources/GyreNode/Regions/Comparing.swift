@@ -109,7 +109,7 @@ extension Node {
         }
         // What the log has goes first, or it would travel twice.
         guard !remote.connections.isEmpty, remote.ring != nil, self.changeLog.isOn, !self.draining,
-            !self.healing.mustRebuild,
+            !self.repairs.mustRebuild,
             remote.outbox.hasRoom, remote.outbox.backlogTime == nil, !self.mustYield
         else { return }
         if remote.comparison.pass != nil { return self.continuePass(with: remote) }
@@ -212,7 +212,7 @@ extension Node {
             guard partition < self.options.partitionCount, self.rank(in: partition) != nil,
                 !self.isRebuilding(self.trees.shape.tokens(of: partition).lowerBound)
             else { return self.say(node, .exchanged(tag: tag, step: step, .overloaded)) }
-            self.answer(question, of: partition, .node(node, tag: tag, step: step))
+            self.exchanges.respond(to: question, of: partition, .node(node, tag: tag, step: step), &self)
         case .records, .objects, .merge, .suspect: self.counters.malformedMessages += 1
         }
     }

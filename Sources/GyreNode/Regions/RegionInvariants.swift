@@ -12,7 +12,7 @@ extension Node {
         for remote in state.remotes {
             try self.checkOutbox(of: remote)
             var exchanges = 0
-            self.healing.exchanges.visit { exchange in
+            self.exchanges.visit { exchange in
                 if exchange.purpose.region == remote.record.name { exchanges += 1 }
             }
             try requireTotal("comparisons with a region", remote.comparison.active, recounted: exchanges)

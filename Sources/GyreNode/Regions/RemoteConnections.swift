@@ -77,7 +77,7 @@ extension Node {
         guard let hello = connection.hello, let remote = self.regions[hello.region] else { return }
         remote.connections.removeAll { $0 === connection }
         self.failShipments(over: connection, to: remote)
-        self.failExchanges(with: hello.node)
+        self.exchanges.fail(with: hello.node, &self)
         self.tombstones.interrupt(by: hello.node, &self)
     }
 
@@ -162,7 +162,8 @@ extension Node {
         case .tombstones(let message): self.tombstones.onMessage(from: hello.node, message, &self)
         case .exchange(let tag, let step, let partition, let question):
             self.onRemoteQuestion(question, of: Int(partition), from: hello.node, tag, step)
-        case .exchanged(let tag, let step, let answer): self.onExchanged(from: hello.node, tag, step, answer)
+        case .exchanged(let tag, let step, let answer):
+            self.exchanges.onAnswer(from: hello.node, tag, step, answer, &self)
         case .published(let channel, let message): self.event(.published(channel: channel, message: message))
         case .buckets(let message):
             let before = self.buckets.table.hash

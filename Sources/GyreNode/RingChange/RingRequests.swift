@@ -225,7 +225,7 @@ extension Node {
         if let sync = self.ringChange.sync {
             report.partitionsGained = UInt64(sync.gained)
             report.partitionsMissing = UInt64(sync.waiting.count)
-            let underWay = self.healing.plans.first { $0.purpose == sync.purpose }?.counts
+            let underWay = self.repairs.counts(of: sync.purpose)
             report.bytesFetched = max(sync.bytes, underWay?.bytesSent ?? 0)
             report.keysFetched = max(sync.keys, underWay?.keysRepaired ?? 0)
             report.elapsedMilliseconds = UInt64(max(0, self.now.instant.since(sync.began).wholeMilliseconds))
@@ -253,7 +253,7 @@ extension Node {
             ("transfer_partitions_foreign", report.partitionsForeign),
             ("transfer_partitions_gained", report.partitionsGained),
             ("transfer_partitions_missing", report.partitionsMissing),
-            ("transfer_throttle", UInt64(self.healing.throttle.level)),
+            ("transfer_throttle", UInt64(self.exchanges.throttleLevel)),
         ] + self.deadFigures() + self.settingFigures
     }
 

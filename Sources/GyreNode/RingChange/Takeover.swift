@@ -63,7 +63,7 @@ extension Node {
     mutating func continueTakeover() {
         guard self.ringChange.takeover.isDue(at: self.now.instant) else { return }
         if let old = self.membership.me.replaces {
-            if self.healing.mustRebuild, self.isReachable(old) { self.giveBackPlace(of: old) }
+            if self.repairs.mustRebuild, self.isReachable(old) { self.giveBackPlace(of: old) }
             return
         }
         let old = self.deadNamesake
@@ -81,7 +81,7 @@ extension Node {
         guard self.lastCopies(of: old) == nil else { return }
         // Noted on disk before anybody hears of it: a life that forgot it would speak for what it does not hold.
         self.effects.append(.notePlace(of: old))
-        self.healing.mustRebuild = true
+        self.repairs.beginRebuild()
         self.withMembership { membership, _, out in membership.takeOver(old, into: &out) }
     }
 
@@ -104,9 +104,7 @@ extension Node {
 
     private mutating func giveBackPlace(of old: NodeID) {
         self.effects.append(.notePlace(of: nil))
-        self.healing.mustRebuild = false
-        self.healing.rebuild = nil
-        self.healing.plans.removeAll { $0.purpose == .rebuild }
+        self.repairs.abandonRebuild()
         self.withMembership { membership, _, out in membership.giveBackPlace(into: &out) }
     }
 

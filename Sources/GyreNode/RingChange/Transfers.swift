@@ -32,7 +32,7 @@ extension Node {
             self.options.trees.isOn, let plan = self.syncPlan, self.ringChange.sync?.plan != plan,
             let next = self.ringChange.nextRing
         else { return }
-        self.healing.plans.removeAll { $0.purpose.isRingChange }
+        self.repairs.abandonPlans { $0.isRingChange }
         self.ringChange.syncNumber += 1
         let purpose = ExchangePurpose.ringChange(plan: self.ringChange.syncNumber)
         let base = self.ringChange.baseRing
@@ -57,15 +57,15 @@ extension Node {
             if !others.isEmpty { fromOthers[index] = others }
         }
         // Pairs are taken from the end, so the previous owners come first.
-        part.pairs = self.roundsOfPairs(fromOthers, ownersMost: fromOthers.isEmpty ? 0 : holders.count)
-        part.pairs += self.roundsOfPairs(sync.waiting, ownersMost: base.ownersPerPartition)
+        part.pairs = ComparisonPlan.pairs(fromOthers, ownersMost: fromOthers.isEmpty ? 0 : holders.count)
+        part.pairs += ComparisonPlan.pairs(sync.waiting, ownersMost: base.ownersPerPartition)
         sync.waiting.merge(fromOthers, uniquingKeysWith: +)
         sync.pace(share: Double(sync.gained) / Double(max(1, gainedByAll)), options: self.options.ringChange)
         part.counts.planned = UInt64(part.pairs.count)
         sync.planned = part.pairs.count
         self.ringChange.sync = sync
         self.visit(part.pairs.isEmpty ? .syncPlannedEmpty : .syncPlanned)
-        if !part.pairs.isEmpty { self.healing.plans.append(part) }
+        if !part.pairs.isEmpty { self.repairs.add(part) }
     }
 
     /// A partition was compared with one of the nodes that it is fetched from.

@@ -14,31 +14,17 @@ package struct RepairUnderWay: Sendable {
 
 /// The long work that a node does, for operators.
 extension Node {
-    /// Those that it coordinates, and its part of all.
-    package var repairsUnderWay: [RepairUnderWay] {
-        var repairs: [RepairUnderWay] = []
-        for run in self.healing.repairRuns where !self.isOver(run) {
-            repairs.append(
-                RepairUnderWay(request: run.request, coordinator: self.me, counts: run.counts, began: run.began))
-        }
-        for plan in self.healing.plans {
-            guard let request = plan.purpose.repair else { continue }
-            repairs.append(
-                RepairUnderWay(request: request, coordinator: plan.coordinator, counts: plan.counts, began: nil))
-        }
-        return repairs
-    }
+    /// The repairs that this node coordinates, and its part of all repairs.
+    package var repairsUnderWay: [RepairUnderWay] { self.repairs.repairsUnderWay(self) }
 
-    /// A repair that was started on this node, and how long it took or has taken so far.
+    /// A repair that was started on this node, and how long it has taken.
     package func coordinatedRepair(_ id: UInt64) -> (request: RepairRequest, duration: TimeSpan)? {
-        guard let run = self.healing.repairRuns.first(where: { $0.request.id == id }) else { return nil }
-        return (run.request, (self.isOver(run) ? run.ended : self.now.instant).since(run.began))
+        self.repairs.coordinatedRepair(id, self)
     }
 
-    /// How far a lost disk is filled again; nil when there is none to fill.
+    /// The progress of the rebuild of a lost disk; nil if there is none.
     package var rebuildCounts: RepairCounts? {
-        guard self.healing.mustRebuild else { return nil }
-        return self.healing.plans.first { $0.purpose == .rebuild }?.counts ?? RepairCounts()
+        self.repairs.mustRebuild ? self.repairs.counts(of: .rebuild) ?? RepairCounts() : nil
     }
 
     /// What a change of the ring moves to and from this node.

@@ -48,7 +48,7 @@ extension Node {
     /// This node's part of the automatic repair; nil unless it is running.
     package var switchRepairCounts: RepairCounts? {
         guard let repair = self.strictness.switchover.round?.repair else { return nil }
-        return self.healing.plans.first { $0.purpose == repair }?.counts
+        return self.repairs.counts(of: repair)
     }
 
     private mutating func guarantee(of bucket: BucketName) -> StrictGuarantee {

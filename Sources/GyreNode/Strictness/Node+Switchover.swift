@@ -101,7 +101,7 @@ extension Node {
     /// Abandons the current round and its comparisons, if there is one.
     mutating func endSwitchRound() {
         if let repair = self.strictness.switchover.round?.repair {
-            self.healing.plans.removeAll { $0.purpose == repair }
+            self.repairs.abandonPlans { $0 == repair }
         }
         self.strictness.switchover.round = nil
     }
@@ -127,8 +127,7 @@ extension Node {
             if round.repair == nil, self.strictness.switchover.mayHaveKeys(among: members) {
                 round.repair = self.planSwitchRepair()
             }
-            let repair = round.repair
-            if !self.healing.plans.contains(where: { $0.purpose == repair }) { round.stage = .repaired }
+            if round.repair.flatMap({ self.repairs.counts(of: $0) }) == nil { round.stage = .repaired }
         case .repaired:
             self.publishStrictness(round.records.map { $0.advanced(to: .inForce) })
             return self.endSwitchRound()
@@ -139,7 +138,7 @@ extension Node {
     /// Whether this node holds nothing that belongs to other nodes, and its own partitions can be compared.
     private var isReadyForSwitchRepair: Bool {
         mutating get {
-            !self.handoff.hasHints && self.ringChange.handovers.isEmpty && !self.healing.mustRebuild
+            !self.handoff.hasHints && self.ringChange.handovers.isEmpty && !self.repairs.mustRebuild
                 && self.trees.isReady
         }
     }
@@ -161,7 +160,7 @@ extension Node {
             for peer in owners where peer != self.me { plan.pairs.append((partition, peer)) }
         }
         plan.counts.planned = UInt64(plan.pairs.count)
-        self.healing.plans.append(plan)
+        self.repairs.add(plan)
         return purpose
     }
 }

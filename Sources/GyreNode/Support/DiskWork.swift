@@ -156,7 +156,7 @@ extension Node {
             if case .refused(.corrupt) = outcome { self.beginHeal(name) }
         case .catchUp(let lag, let tag, let mark): self.onCatchUpRead(lag, tag, after: mark, outcome)
         case .heal(let name):
-            self.healing.replacing.remove(name)
+            self.healedKeysInFlight.remove(name)
             guard case .merged(_, _, let change) = outcome else { return }
             self.noteChange(change, of: name)
             self.counters.healed += 1
@@ -174,8 +174,8 @@ extension Node {
             self.onListedOwn(question, for: node, tag, countMax: countMax, rest: rest, outcome)
         case .hint(let work): self.handoff.onDiskReply(work, outcome, &self)
         case .fallback(let work): self.onFallbackWork(work, outcome)
-        case .exchange(let work): self.onExchangeWork(work, outcome)
-        case .served(let work): self.onServedWork(work, outcome)
+        case .exchange(let work): self.exchanges.onDiskReply(work, outcome, &self)
+        case .served(let work): self.exchanges.onServedDiskReply(work, outcome, &self)
         case .treeScan: self.trees.onScanned(outcome, &self)
         case .expiredCounts: self.onExpiredCounted(outcome)
         case .buckets(let work): self.onBucketsKept(work)

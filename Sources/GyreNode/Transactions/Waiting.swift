@@ -177,8 +177,8 @@ extension Node {
         case .list(let question, let node, let tag): self.look(question, for: node, tag)
         case .count(let bucket, let target): self.countKeys(of: bucket, target)
         case .exchange(let question, let partition, let asker):
-            if isLate, case .node = asker { return self.answer(asker, .overloaded) }
-            self.answer(question, of: partition, asker)
+            if isLate, case .node = asker { return self.exchanges.reply(to: asker, .overloaded, &self) }
+            self.exchanges.respond(to: question, of: partition, asker, &self)
         }
     }
 }

@@ -1,0 +1,90 @@
+import GyreBase
+import GyreMerkle
+import GyreMessages
+import GyreRing
+
+extension Node: ExchangeHost {
+    var lastTick: Instant { self.clocks.lastTick }
+    var forest: MerkleForest { self.trees.forest }
+    var mustDelayTransfer: Bool { self.ringChange.sync.map { self.now.instant < $0.nextPage } ?? false }
+
+    func isTreeDamaged(_ partition: Int) -> Bool { self.trees.isDamaged(partition) }
+
+    func baseOwners(of partition: Int) -> ArraySlice<NodeID> {
+        self.ringChange.baseRing.owners(of: PartitionID(index: partition))
+    }
+
+    func isFirstFetch(_ partition: Int, for purpose: ExchangePurpose) -> Bool {
+        if purpose == .rebuild { return !self.repairs.hasBegunRebuilding(partition) }
+        guard let sync = self.ringChange.sync, sync.purpose == purpose else { return false }
+        return !sync.begun.contains(partition)
+    }
+
+    mutating func suspect(_ leaf: LeafID) { self.trees.suspect(leaf) }
+
+    mutating func chargeTransfer(keys: Int) { self.ringChange.sync?.charge(keys: keys, at: self.now.instant) }
+
+    mutating func onExchangeOver(_ operation: ExchangeOperation, inSync: Bool, failure: ExchangeFailure?) {
+        switch operation.purpose {
+        case .region(let region, let isDue):
+            self.onCompared(operation.partition, with: region, mustRepeat: isDue && failure != nil)
+        case .missedWrites: self.handoff.onMissedWritesCompared(operation, succeeded: failure == nil, &self)
+        case .handover: self.noteHandedOver(operation, succeeded: failure == nil)
+        case .round, .repair, .strictSwitch, .openFloor, .rebuild, .ringChange:
+            self.repairs.onExchangeOver(operation, inSync: inSync, failure: failure, &self)
+        }
+    }
+}
+
+extension Node: RepairHost {
+    var mustYield: Bool { self.exchanges.mustYield(self) }
+    var localExchangeCount: Int { self.exchanges.count - self.regions.remotes.reduce(0) { $0 + $1.comparison.active } }
+    var removedNodes: [NodeID] { self.ringChange.banned }
+    var isChangingReplicas: Bool { self.ringChange.state.nextReplicas != nil }
+
+    func visitExchanges(_ body: (borrowing ExchangeOperation) -> Void) { self.exchanges.visit(body) }
+
+    mutating func beginExchange(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose) -> Bool {
+        self.exchanges.begin(partition, with: peer, for: purpose, &self)
+    }
+
+    mutating func noteCompared(_ operation: ExchangeOperation) {
+        if operation.purpose.isRingChange { self.noteSynced(operation) }
+        if operation.purpose.closesFloor { self.noteComparedForFloor(operation) }
+    }
+
+    mutating func onMissedWrite(in partition: Int, by owner: NodeID) {
+        self.handoff.onMissedWrite(in: partition, by: owner, &self)
+    }
+}
+
+extension Node {
+    /// Whether the local replica of this token may still lack acknowledged writes.
+    @inline(__always)
+    func isRebuilding(_ token: Token) -> Bool {
+        self.repairs.mustRebuild && self.repairs.isRebuilding(self.trees.shape.partition(of: token))
+    }
+
+    /// A client wants to know what this node holds.
+    mutating func onCompare(_ partition: Int, _ question: ExchangeQuestion, _ target: ReplyTarget) {
+        let shape = self.trees.shape
+        guard partition < shape.partitionCount else {
+            return self.answer(
+                target,
+                .failed(
+                    .badRequest(
+                        "partition \(partition) does not exist; the cluster has \(shape.partitionCount) partitions")))
+        }
+        // What a node without its old disk lacks is no sign that it is not there.
+        guard !self.isNoMember, !self.isRebuilding(shape.tokens(of: partition).lowerBound) else {
+            return self.answer(target, .failed(.notMember))
+        }
+        self.noteBackupActivity()
+        switch question {
+        case .root, .gatedRoot, .leaves, .keys, .records, .objects:
+            self.exchanges.admit(question, of: partition, .client(target), &self)
+        case .merge, .suspect:
+            self.answer(target, .failed(.badRequest("only nodes can send anti-entropy requests that modify data")))
+        }
+    }
+}

@@ -1,0 +1,110 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreRing
+import GyreStorage
+
+/// The status report, which waits for the figures of the disk.
+extension Node {
+    /// Lets a client wait for the next look at the disk's figures, unless `inFlightMax` do already.
+    mutating func startStatus(_ target: ReplyTarget) {
+        guard self.status.askers.count < self.options.inFlightMax else {
+            self.counters.overloaded += 1
+            return self.answer(target, .failed(.overloaded))
+        }
+        self.status.askers.append(target)
+        self.lookAtFigures()
+        self.answerStatusWithoutDisk()
+    }
+
+    /// Asks the disk for its figures on behalf of all who wait, one look at a time: each walks a directory, and many clients may ask.
+    /// Nobody is answered with figures from before they asked.
+    private mutating func lookAtFigures() {
+        guard self.status.lookingSince == nil, !self.status.askers.isEmpty else { return }
+        self.status.lookingSince = self.now.instant
+        self.status.served = self.status.askers
+        self.status.askers.removeAll(keepingCapacity: true)
+        let tag = self.diskTag(.figures)
+        self.store(.figures(tag))
+    }
+
+    /// The disk has its figures.
+    mutating func onFigures(_ outcome: StorageOutcome) {
+        let served = self.status.served
+        self.status.served = []
+        self.status.lookingSince = nil
+        self.lookAtFigures()
+        guard case .figures(let figures) = outcome else { return }
+        if figures.isDamaged { self.disk.isDamaged = true }
+        let report = self.report(figures)
+        for asker in served { self.answer(asker, .status(report)) }
+    }
+
+    /// How long a degraded node waits for the figures of its disk: briefly if the disk is known to be stalled.
+    private var figuresWaitMax: TimeSpan { self.health.fault == .stalledDisk ? .milliseconds(100) : .seconds(2) }
+
+    /// Lets a degraded node say what is wrong although its disk does not answer. Called with every tick.
+    mutating func answerStatusWithoutDisk() {
+        guard self.health.fault != nil, let since = self.status.lookingSince,
+            self.now.instant.since(since) >= self.figuresWaitMax
+        else { return }
+        let askers = self.status.served + self.status.askers
+        guard !askers.isEmpty else { return }
+        self.status.served = []
+        self.status.askers = []
+        let report = self.report(nil)
+        for asker in askers { self.answer(asker, .status(report)) }
+    }
+
+    /// The partitions in which this node reaches no majority of the owners.
+    private var partitionsWithoutMajority: Int {
+        (0..<self.options.partitionCount).count { index in
+            let owners = self.ring.owners(of: PartitionID(index: index))
+            let reachable = owners.count { self.isReachable($0) }
+            return !owners.isEmpty && 2 * reachable <= owners.count
+        }
+    }
+
+    private mutating func report(_ diskFigures: StorageFigures?) -> StatusReport {
+        let figures = diskFigures ?? StorageFigures()
+        var counters = self.counters.named.map { StatusReport.Counter(name: $0.name, value: $0.value) }
+        counters.append(StatusReport.Counter(name: "storage_commits", value: figures.commits))
+        counters.append(StatusReport.Counter(name: "storage_committed_writes", value: figures.committedWrites))
+        counters.append(StatusReport.Counter(name: "storage_filter_checks", value: figures.filterChecks))
+        counters.append(StatusReport.Counter(name: "storage_filter_negatives", value: figures.filterNegatives))
+        counters.append(StatusReport.Counter(name: "storage_tombstones", value: figures.tombstones))
+        counters.append(StatusReport.Counter(name: "tombstones_wait_for", value: UInt64(self.collectorsMissing)))
+        counters.append(StatusReport.Counter(name: "slow_peers", value: UInt64(self.slowPeers.count)))
+        let ahead = self.clocks.cluster.ownDifference
+        if let room = self.disk.room {
+            counters.append(StatusReport.Counter(name: StatusReport.diskFree, value: room.freeBytes))
+            counters.append(StatusReport.Counter(name: StatusReport.diskSize, value: room.sizeBytes))
+        }
+        counters.append(StatusReport.Counter(name: StatusReport.clockAhead, value: UInt64(max(0, ahead))))
+        counters.append(StatusReport.Counter(name: StatusReport.clockBehind, value: UInt64(max(0, -ahead))))
+        for figure in self.transferFigures() {
+            counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
+        }
+        counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
+        counters += self.timeCounters + self.handoff.statusCounters
+        if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
+        if figures.isDamaged { counters.append(StatusReport.Counter(name: StatusReport.storeDamaged, value: 1)) }
+        let quorumNodes = max(self.quorum.reads, self.quorum.writes)
+        counters.append(StatusReport.Counter(name: StatusReport.quorumNodes, value: UInt64(quorumNodes)))
+        let strictness = self.strictnessFigures()
+        counters += strictness.counters
+        if strictness.inForce.total > 0 || strictness.waiting.total > 0 {
+            let count = UInt64(self.partitionsWithoutMajority)
+            counters.append(StatusReport.Counter(name: StatusReport.partitionsWithoutMajority, value: count))
+        }
+        counters.sort { $0.name < $1.name }
+        let members = self.membership.members.map { record in
+            MemberView(record: self.shown(record), ownedSlots: UInt64(self.ring.share(of: record.node).owned))
+        }
+        return StatusReport(
+            me: self.me, cluster: self.options.cluster, members: members,
+            partitionCount: UInt32(self.options.partitionCount), replicas: UInt8(self.quorum.replicas),
+            ringEpoch: self.ringEpoch, ringHash: self.ring.hash, keys: figures.keys, diskBytes: figures.diskBytes,
+            hints: self.handoff.backlogs(figures.hints, self), counters: counters)
+    }
+}
