@@ -131,13 +131,13 @@ extension Siblings {
         return (try? Siblings(encoded: record))?.ballots[cluster] ?? .zero
     }
 
-    /// Whether a merge into the encoded record `held` is certain to leave exactly these siblings. Its versions are not read.
-    package func replacesAll(ofRecord held: ByteBuffer) -> Bool {
-        if Self.hasBallots(held) {
-            guard let usual = Ballots.usual(in: held), let cluster = ClusterID(rawValue: usual.cluster),
+    /// Whether a merge into the encoded record `stored` is certain to leave exactly these siblings. Its versions are not read.
+    package func replacesAll(ofRecord stored: ByteBuffer) -> Bool {
+        if Self.hasBallots(stored) {
+            guard let usual = Ballots.usual(in: stored), let cluster = ClusterID(rawValue: usual.cluster),
                 self.ballots[cluster] > usual.ballot
             else { return false }
         }
-        return (try? Self.context(of: held)).map(self.replacesAll(of:)) ?? false
+        return (try? Self.context(of: stored)).map(self.replacesAll(of:)) ?? false
     }
 }

@@ -23,8 +23,8 @@ struct ControlField {
     static let appends = ControlField("\0appends")
     /// A `JournalTrim`. Only on the way to the coordinator's disk.
     static let trim = ControlField("\0trim")
-    /// A `Life`.
-    static let life = ControlField("\0life")
+    /// A `Lifetime`.
+    static let lifetime = ControlField("\0life")
     /// The writes whose members are gone, where something else has followed a collection.
     static let seen = ControlField("\0seen")
     /// The expiry of a version that was retired, and whether it has lost its value.
@@ -118,7 +118,7 @@ extension VersionMetadata {
     /// Only what `Heads` looks at.
     var head: VersionMetadata {
         guard !self.isEmpty else { return self }
-        let controls = [ControlField.tally, .summed, .end, .life, .seen, .retired].compactMap { field in
+        let controls = [ControlField.tally, .summed, .end, .lifetime, .seen, .retired].compactMap { field in
             self.control(field).map { (field, $0) }
         }
         return (Collection.Kind(self)?.metadata ?? .none).with(controls)

@@ -151,7 +151,7 @@ package struct Counter: Hashable, Sendable {
         if let field = version.metadata.control(.tally), let counter = Counter(encoded: field) { self = counter }
         // A put is a base itself.
         if self.base == nil, version.metadata.control(.summed) == nil, !version.isGone {
-            self.base = Base(time: Life(version).date, dot: version.dot, value: Self.number(version.value))
+            self.base = Base(time: Lifetime(version).date, dot: version.dot, value: Self.number(version.value))
         }
     }
 
@@ -207,9 +207,9 @@ package struct Counter: Hashable, Sendable {
     ) -> VersionMetadata {
         guard case .given = seen, Collection.Kind(metadata) == nil else { return metadata }
         let read = ((try? Siblings(encoded: record))?.versions ?? []).filter { seen.covers($0.dot) }
-        let own = [ControlField.addition, .end].compactMap { field in metadata.control(field).map { (field, $0) } }
-        guard !own.isEmpty || read.contains(where: { $0.isCounter }) else { return metadata }
-        return metadata.with(own + [(.read, Counter(read, at: now).encoded)])
+        let controls = [ControlField.addition, .end].compactMap { field in metadata.control(field).map { (field, $0) } }
+        guard !controls.isEmpty || read.contains(where: { $0.isCounter }) else { return metadata }
+        return metadata.with(controls + [(.read, Counter(read, at: now).encoded)])
     }
 
     /// What a put supersedes. An increment that does not carry what was read is added to the coordinator's own record, so it must not
@@ -255,7 +255,7 @@ package struct Counter: Hashable, Sendable {
             value: version.value)
         var counter = read ?? Counter()
         guard let change else {
-            for held in siblings.versions where covered(held) { counter.join(Counter(held)) }
+            for sibling in siblings.versions where covered(sibling) { counter.join(Counter(sibling)) }
             counter.forget()
             // A put is the base itself.
             if !isEnd { counter.base = nil }
@@ -270,7 +270,7 @@ package struct Counter: Hashable, Sendable {
             counter = Counter(siblings.versions, at: now)
         } else {
             // A covered version was read, or had been superseded by then.
-            for held in siblings.versions where !covered(held) { counter.join(Counter(held)) }
+            for sibling in siblings.versions where !covered(sibling) { counter.join(Counter(sibling)) }
         }
         counter.add(change, by: version.dot)
         return Version(

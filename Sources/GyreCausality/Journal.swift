@@ -149,8 +149,8 @@ extension Version {
     /// `start` stands for the oldest entry that is still stored.
     package func entries(after mark: JournalMark) -> ByteBuffer? {
         let mark = mark == .start ? self.journalStart : mark
-        guard let own = self.journal, let entries = self.last(own.length - mark.length),
-            mark.advanced(over: entries) == own
+        guard let journal = self.journal, let entries = self.last(journal.length - mark.length),
+            mark.advanced(over: entries) == journal
         else { return nil }
         return entries
     }
@@ -158,10 +158,10 @@ extension Version {
     /// How many bytes are new to a reader that has the journal up to `mark`; none where that is another journal, or where the entries
     /// that follow the mark have been dropped.
     package func bytes(after mark: JournalMark) -> Int {
-        guard let own = self.journal, own.name == mark.name, own.length > mark.length,
+        guard let journal = self.journal, journal.name == mark.name, journal.length > mark.length,
             mark.length >= self.journalStart.length
         else { return 0 }
-        return own.length - mark.length
+        return journal.length - mark.length
     }
 
     /// The last bytes of the value; nil when it has fewer.

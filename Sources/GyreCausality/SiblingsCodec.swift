@@ -144,8 +144,8 @@ extension Siblings {
     ) -> (ByteBuffer, VersionVector)? {
         guard version.metadata.isEmpty else { return nil }
         if let proposal {
-            guard let held = Ballots.usual(in: record), held.cluster == proposal.cluster.rawValue,
-                held.ballot < proposal.ballot
+            guard let stored = Ballots.usual(in: record), stored.cluster == proposal.cluster.rawValue,
+                stored.ballot < proposal.ballot
             else { return nil }
         } else if self.hasBallots(record) {
             return nil

@@ -126,12 +126,12 @@ package struct VersionMetadata: Hashable, Sendable {
 
         func has(_ text: StaticString, at part: Range<Int>) -> Bool {
             guard part.count == text.utf8CodeUnitCount else { return false }
-            let (own, other) = (self[part], UnsafeRawBufferPointer(start: text.utf8Start, count: part.count))
+            let (stored, other) = (self[part], UnsafeRawBufferPointer(start: text.utf8Start, count: part.count))
             func isSame(at offset: Int) -> Bool {
-                own.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+                stored.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
                     == other.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
             }
-            guard part.count >= 8 else { return own.elementsEqual(other) }
+            guard part.count >= 8 else { return stored.elementsEqual(other) }
             // By words, and the end first, where content types differ.
             return isSame(at: part.count - 8) && (0..<part.count / 8).allSatisfy { isSame(at: $0 * 8) }
         }

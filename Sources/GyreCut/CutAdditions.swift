@@ -84,8 +84,8 @@ package struct CutAdditions: Sendable {
             }
             let heads = self.streams.map { $0.page.first?.name } + [self.prepared.first?.entry.name]
             guard let name = heads.compactMap({ $0 }).min() else { break }
-            let own = self.prepared.prefix { $0.entry.name == name }
-            guard let index = own.firstIndex(where: { $0.isTail && !$0.sources.isEmpty }) else {
+            let matching = self.prepared.prefix { $0.entry.name == name }
+            guard let index = matching.firstIndex(where: { $0.isTail && !$0.sources.isEmpty }) else {
                 self.combineRecords(of: name)
                 continue
             }

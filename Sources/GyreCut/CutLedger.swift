@@ -93,9 +93,9 @@ package struct CutLedger: Sendable {
         }
         for record in records {
             let partition = self.shape.partition(of: record.name.token)
-            let own = holders[record.name] ?? []
+            let recordHolders = holders[record.name] ?? []
             // The other owners may have merged the record already, and are asked if the holders fail.
-            let sources = own + self.report.owners[partition].filter { !own.contains($0) }
+            let sources = recordHolders + self.report.owners[partition].filter { !recordHolders.contains($0) }
             self.prepared[partition, default: []].append(CutAdditions.Prepared(record, sources: sources))
         }
     }

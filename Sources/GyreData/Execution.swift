@@ -23,7 +23,7 @@ package final class Execution {
     /// Locks end when nothing has gone forward for so long: a script may wait long for a process.
     static let stuckAfter = TimeSpan.seconds(10)
     /// It begins again after a lost lock until both of these are used up.
-    private static let (attemptsMax, patience) = (3, TimeSpan.seconds(3))
+    private static let (attemptsMax, retryTimeout) = (3, TimeSpan.seconds(3))
     /// How often it begins again with keys that it had not declared.
     private static let extensionsMax = 64
     /// If it fails after this long, the work queued behind it fails at once.
@@ -179,7 +179,8 @@ package final class Execution {
         } else {
             self.extensions += 1
         }
-        guard self.attempts < Self.attemptsMax || self.executor.store.instant.since(self.beganAt) < Self.patience else {
+        guard self.attempts < Self.attemptsMax || self.executor.store.instant.since(self.beganAt) < Self.retryTimeout
+        else {
             let isEvicted = self.executor.cache.lastEvicted.map { self.names.contains($0) } ?? false
             return self.end(isEvicted ? .key(.largeCollection(.notCached)) : .lockLost)
         }

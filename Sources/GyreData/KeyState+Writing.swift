@@ -94,7 +94,7 @@ extension KeyState {
         guard byRules else { return .put(put) }
         intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
         intent.set(.adds, if: self.gainedAt > 0)
-        intent.set(.givesLife, if: self.hasNewLife)
+        intent.set(.setsLifetime, if: self.hasNewLifetime)
         if let replay = self.replay { Self.prepare(&put, &intent, for: replay, context: self.context) }
         if self.kind != nil || intent != Intent() { put.metadata = put.metadata.intending(intent) }
         return .put(put)

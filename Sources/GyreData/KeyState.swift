@@ -85,7 +85,7 @@ package struct KeyState: Sendable {
     /// Whether nothing of what was read remains.
     private(set) var isReplaced = false
     /// Whether a command has set or removed the TTL.
-    private(set) var hasNewLife = false
+    private(set) var hasNewLifetime = false
     /// Whether it was read as a part of a long list.
     var isSegment = false
     /// Whether it is written for the write's sake.
@@ -286,7 +286,7 @@ package struct KeyState: Sendable {
         self.hasGrown = true
         (self.value, self.expiry, self.kind) = (ByteBuffer(), other.expiry, kind)
         (self.edit, self.changedAt, self.gainedAt) = (.members, self.access, self.access)
-        (self.isReplaced, self.hasNewLife) = (true, other.expiry != nil)
+        (self.isReplaced, self.hasNewLifetime) = (true, other.expiry != nil)
     }
 
     /// Adds to a counter, which begins at 0 and keeps its TTL; returns the sum.
@@ -332,7 +332,7 @@ package struct KeyState: Sendable {
     /// Gives a key that exists another expiry; nil for none. One in the past deletes it.
     package mutating func expire(at expiry: UInt64?) {
         if let expiry, self.isPast(expiry) { return self.remove() }
-        (self.expiry, self.changedAt, self.hasNewLife) = (expiry, self.access, true)
+        (self.expiry, self.changedAt, self.hasNewLifetime) = (expiry, self.access, true)
         if case .none = self.edit { self.edit = .expiry }
     }
 
@@ -354,7 +354,7 @@ package struct KeyState: Sendable {
         self.pages = nil
         self.writtenRanges = nil
         (self.edit, self.changedAt, self.removedAt) = (.value, self.access, self.access)
-        (self.isReplaced, self.hasNewLife) = (true, false)
+        (self.isReplaced, self.hasNewLifetime) = (true, false)
     }
 
     /// Notes that what is taken out now may go to another key, which is then written first.

@@ -58,9 +58,9 @@ extension StreamState {
 
     /// Removes a consumer with its pending entries, and says how many those were.
     package mutating func remove(consumer name: ByteBuffer, from group: ByteBuffer) -> Int {
-        let own = Array(self.pending(in: group).filter { $0.consumer == name })
+        let consumerEntries = Array(self.pending(in: group).filter { $0.consumer == name })
         self.members.remove(StreamKey.prefix(.consumer, of: group).followed(by: name), at: 0)
-        return own.count { self.acknowledge($0.id, in: group) }
+        return consumerEntries.count { self.acknowledge($0.id, in: group) }
     }
 
     // MARK: - Pending entries

@@ -24,7 +24,7 @@ extension Membership {
         guard author != self.me.author, self.me.state != .removed, !self.isStopped else { return }
         self.me.note(author: author)
         self.me.recordVersion = Membership.raised(self.me.recordVersion)
-        self.noteOwnChange()
+        self.noteLocalChange()
         self.finish(into: &effects)
     }
 }

@@ -33,7 +33,7 @@ extension Membership {
         if let fault { self.me.labels.append(MemberLabel(name: MemberRecord.healthLabel, value: fault.rawValue)) }
         self.me.labels.sort()
         self.me.recordVersion = Membership.raised(self.me.recordVersion)
-        self.noteOwnChange()
+        self.noteLocalChange()
         self.finish(into: &effects)
     }
 }

@@ -107,7 +107,7 @@ package struct Membership: Sendable {
         for record in known.prefix(MembershipOptions.membersMax) {
             guard var valid = try? record.validated() else { continue }
             if valid.node == me.node {
-                self.continueLife(valid)
+                self.succeedIncarnation(valid)
             } else {
                 // A suspicion of an earlier life has no timer in this one.
                 if valid.liveness == .suspect { valid.liveness = .alive }

@@ -65,7 +65,7 @@ extension Membership {
     package mutating func holdFormat(_ holds: Bool, into effects: inout [MembershipEffect]) {
         guard self.me.holdsFormat != holds else { return }
         self.me.holdsFormat = holds
-        self.raiseOwnRecord()
+        self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 
@@ -82,7 +82,7 @@ extension Membership {
         effects.append(.keepFormat(format))
         self.me.note(format: self.me.format, disk: format)
         self.me.recordVersion = Membership.raised(self.me.recordVersion)
-        self.noteOwnChange()
+        self.noteLocalChange()
     }
 
     private func allMembers(_ condition: (MemberRecord) -> Bool) -> Bool {

@@ -56,14 +56,14 @@ extension Membership {
         if record.state == .removed {
             if self.me.state.ownsRanges { self.noteRingChange() }
             self.me.state = .removed
-            self.noteOwnChange()
+            self.noteLocalChange()
             return
         }
         self.compareLease(record, from: teller, into: &effects)
         let isEqual = record.recordVersion == self.me.recordVersion
         if record.recordVersion > self.me.recordVersion || (isEqual && !record.describesTheSame(as: self.me)) {
             self.me.recordVersion = Membership.raised(record.recordVersion)
-            self.noteOwnChange()
+            self.noteLocalChange()
             if record.address != self.me.address {
                 self.foreignClaims += 1
                 // Whoever is there says in the handshake whether it is this node as well.
@@ -81,7 +81,7 @@ extension Membership {
     }
 
     /// Takes over what an earlier life of this node wrote, so that this life outbids it.
-    mutating func continueLife(_ earlier: MemberRecord) {
+    mutating func succeedIncarnation(_ earlier: MemberRecord) {
         self.me.incarnation = max(self.me.incarnation, Membership.raised(earlier.incarnation))
         if self.me.state == .joining || earlier.state == .removed { self.me.state = earlier.state }
         // What an operator said of this node in an earlier life stands.
@@ -93,7 +93,7 @@ extension Membership {
             let isSame = earlier.describesTheSame(as: self.me)
             self.me.recordVersion = isSame ? earlier.recordVersion : Membership.raised(earlier.recordVersion)
         }
-        self.noteOwnChange()
+        self.noteLocalChange()
     }
 
     /// Makes this node an owner of its share of the ring.
@@ -103,7 +103,7 @@ extension Membership {
         self.me.recordVersion = Membership.raised(self.me.recordVersion)
         self.normalPending = true
         self.noteRingChange()
-        self.noteOwnChange()
+        self.noteLocalChange()
     }
 
     /// Adds a peer that is not there yet; returns its index.
@@ -301,14 +301,14 @@ extension Membership {
     }
 
     /// Notes that this node's own description changed in a way that others must hear of.
-    mutating func raiseOwnRecord() {
+    mutating func raiseLocalRecord() {
         self.me.recordVersion = Membership.raised(self.me.recordVersion)
         self.noteRingChange()
-        self.noteOwnChange()
+        self.noteLocalChange()
     }
 
     /// Notes that this node's own record changed.
-    mutating func noteOwnChange() {
+    mutating func noteLocalChange() {
         self.myNewsLeft = self.newsTransmissions
         self.persistPending = true
     }

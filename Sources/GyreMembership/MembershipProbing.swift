@@ -139,12 +139,12 @@ extension Membership {
             return
         }
         // Early enough to be there before the requester gives up, though ticks and the way take their time.
-        let patience = self.options.probeTimeout / 5 * 3
+        let nackTimeout = self.options.probeTimeout / 5 * 3
         let relay = Relay(
             sequence: self.nextSequence(),
             requester: requester,
             requesterSequence: requesterSequence,
-            nackAt: self.options.isLifeguardOn ? now.advanced(by: patience) : .distantFuture,
+            nackAt: self.options.isLifeguardOn ? now.advanced(by: nackTimeout) : .distantFuture,
             deadline: now.advanced(by: self.options.probeTimeout)
         )
         self.relays.append(relay)

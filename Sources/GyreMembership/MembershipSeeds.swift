@@ -81,7 +81,7 @@ extension Membership {
             self.seeds[index].dial.reset(at: now)
         }
         self.noteRingChange()
-        self.noteOwnChange()
+        self.noteLocalChange()
         self.finish(into: &effects)
     }
 

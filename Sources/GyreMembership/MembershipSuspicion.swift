@@ -46,7 +46,7 @@ extension Membership {
         guard claim.opinionOutweighs(self.me) else { return }
         self.me.incarnation = Membership.raised(claim.incarnation)
         if claim.liveness != .alive { self.localHealth.note(1) }
-        self.noteOwnChange()
+        self.noteLocalChange()
     }
 
     /// Adds a distinct accuser of a suspect, which leaves it less time and is news to spread.

@@ -22,7 +22,7 @@ extension Membership {
     package mutating func leave(into effects: inout [MembershipEffect]) {
         guard self.me.state == .normal || self.me.state == .joining else { return }
         self.me.state = .leaving
-        self.raiseOwnRecord()
+        self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 
@@ -31,7 +31,7 @@ extension Membership {
         let waits = [MemberRecord.holdLabel, MemberRecord.placeLabel]
         guard self.me.labels.contains(where: { waits.contains($0.name) }) else { return }
         self.me.labels.removeAll { waits.contains($0.name) }
-        self.raiseOwnRecord()
+        self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 
@@ -40,7 +40,7 @@ extension Membership {
         self.me.labels.removeAll { $0.name == MemberRecord.placeLabel || $0.name == MemberRecord.holdLabel }
         self.me.labels.append(MemberLabel(name: MemberRecord.placeLabel, value: place.description))
         self.me.labels.sort()
-        self.raiseOwnRecord()
+        self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 

@@ -51,14 +51,14 @@ extension Membership {
     package mutating func takeOver(_ node: NodeID, into effects: inout [MembershipEffect]) {
         self.me.labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: node.description))
         self.me.labels.sort()
-        self.raiseOwnRecord()
+        self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 
     /// This node acts for itself again: the other one is back.
     package mutating func giveBackPlace(into effects: inout [MembershipEffect]) {
         self.me.labels.removeAll { $0.name == MemberRecord.replacesLabel }
-        self.raiseOwnRecord()
+        self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 

@@ -76,7 +76,7 @@ package struct ExchangeMachine: Sendable {
 
     /// Who has the next name.
     private enum Head {
-        case own(ObjectName)
+        case local(ObjectName)
         case peer(ObjectName)
         case both(ObjectName, isEqual: Bool)
     }
@@ -105,7 +105,7 @@ package struct ExchangeMachine: Sendable {
     /// By leaf of `run`, whether an object differed in it.
     private var leavesExplained: [Bool] = []
     private var pages = 0
-    private var own = Side()
+    private var local = Side()
     private var peer = Side()
 
     /// An exchange about `partition`, with pages of `pageMax` entries and no more than `pagesMax` of them. It copies when at most
@@ -140,7 +140,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// The peer answered `askRoot`; `own` is our tree as it is now.
-    package mutating func onRoot(_ answer: RootAnswer, own: MerkleTree) -> Step {
+    package mutating func onRoot(_ answer: RootAnswer, own local: MerkleTree) -> Step {
         guard case .root = self.phase else { return self.refuse(.outOfPlace) }
         switch answer {
         case .notReady: return self.refuse(.notReady)
@@ -150,12 +150,12 @@ package struct ExchangeMachine: Sendable {
                 return self.refuse(.wrongCount(count: theirs.count, wanted: MerkleShape.fanOut))
             }
             var mask: UInt32 = 0
-            for (inner, pair) in zip(own.inners, theirs).enumerated() where pair.0 != pair.1 {
+            for (inner, pair) in zip(local.inners, theirs).enumerated() where pair.0 != pair.1 {
                 mask |= 1 << UInt32(inner)
             }
             // The trees can have become equal since the roots were compared.
             guard mask != 0 else { return self.finish() }
-            if let most = self.copyLeavesMax, own.filledLeafCount <= most {
+            if let most = self.copyLeavesMax, local.filledLeafCount <= most {
                 return self.copy(on: CopyProgress(tokens: self.shape.tokens(of: self.partition), mask: mask))
             }
             self.phase = .leaves(mask: mask)
@@ -164,19 +164,19 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// The peer answered `askLeaves`; `own` is our tree as it is now.
-    package mutating func onLeaves(_ groups: [LeafGroup], own: MerkleTree) -> Step {
+    package mutating func onLeaves(_ groups: [LeafGroup], own local: MerkleTree) -> Step {
         guard case .leaves(let mask) = self.phase else { return self.refuse(.outOfPlace) }
         let wanted = mask.inners
         guard groups.count == wanted.count else {
             return self.refuse(.wrongCount(count: groups.count, wanted: wanted.count))
         }
-        self.leavesEmpty = own.inners.flatMap { [Bool](repeating: $0 == 0, count: MerkleShape.fanOut) }
+        self.leavesEmpty = local.inners.flatMap { [Bool](repeating: $0 == 0, count: MerkleShape.fanOut) }
         for (group, inner) in zip(groups, wanted) {
             guard group.inner == inner else { return self.refuse(.wrongInner(group.inner, wanted: inner)) }
             guard group.leaves.count == MerkleShape.fanOut else {
                 return self.refuse(.wrongCount(count: group.leaves.count, wanted: MerkleShape.fanOut))
             }
-            for (index, pair) in zip(own.leaves(under: inner), group.leaves).enumerated() {
+            for (index, pair) in zip(local.leaves(under: inner), group.leaves).enumerated() {
                 let leaf = inner * MerkleShape.fanOut + index
                 if pair.0 != pair.1 { self.leaves.append(leaf) }
                 self.leavesEmpty[leaf] = pair.0 == 0 && pair.1 == 0
@@ -188,11 +188,11 @@ package struct ExchangeMachine: Sendable {
 
     /// The own store answered the `own` of `list`.
     package mutating func onOwnKeys(_ page: KeyPage) -> Step {
-        guard case .listing = self.phase, self.own.isAsked else { return self.refuse(.outOfPlace) }
-        if let fault = page.fault(for: self.listing(self.own), entriesMax: self.pageMax) {
+        guard case .listing = self.phase, self.local.isAsked else { return self.refuse(.outOfPlace) }
+        if let fault = page.fault(for: self.listing(self.local), entriesMax: self.pageMax) {
             return self.refuse(.ownPage(fault))
         }
-        self.own.take(page)
+        self.local.take(page)
         return self.join()
     }
 
@@ -261,26 +261,26 @@ package struct ExchangeMachine: Sendable {
         self.run = first..<end
         self.runLeaves = firstListed..<self.leavesListed
         self.leavesExplained = [Bool](repeating: false, count: end - first)
-        self.own = Side()
+        self.local = Side()
         self.peer = Side()
         return self.nextPages()
     }
 
     private mutating func nextPages() -> Step {
-        let own = self.own.isHungry ? self.listing(self.own) : nil
+        let local = self.local.isHungry ? self.listing(self.local) : nil
         let peer = self.peer.isHungry ? self.listing(self.peer) : nil
-        guard own != nil || peer != nil else {
+        guard local != nil || peer != nil else {
             // Whatever is left when both sides are complete has been joined.
-            invariant(self.own.entries.isEmpty && self.peer.entries.isEmpty, "entries left over")
+            invariant(self.local.entries.isEmpty && self.peer.entries.isEmpty, "entries left over")
             self.noteSuspects()
             return self.nextRun()
         }
         guard self.pages < self.pagesMax else { return self.refuse(.tooManyPages(pagesMax: self.pagesMax)) }
         self.pages += 1
-        self.own.isAsked = own != nil
+        self.local.isAsked = local != nil
         self.peer.isAsked = peer != nil
         self.phase = .listing
-        return .list(own: own, peer: peer)
+        return .list(own: local, peer: peer)
     }
 
     private func listing(_ side: Side) -> Listing {
@@ -292,14 +292,14 @@ package struct ExchangeMachine: Sendable {
     /// Behind it the other side may still list something between. What lies behind stays for the next join, so that no
     /// entry is sent twice; the side that set the horizon is used up and lists its next page.
     private mutating func join() -> Step {
-        guard !self.own.isAsked, !self.peer.isAsked else { return .wait }
+        guard !self.local.isAsked, !self.peer.isAsked else { return .wait }
         var pull: [ObjectName] = []
         var push: [ObjectName] = []
         var reconcile: [ObjectName] = []
         while let head = self.nextHead() {
             switch head {
             case .both(let name, let isEqual): if !isEqual { reconcile.append(name) }
-            case .own(let name): push.append(name)
+            case .local(let name): push.append(name)
             case .peer(let name): pull.append(name)
             }
         }
@@ -316,22 +316,22 @@ package struct ExchangeMachine: Sendable {
 
     /// Takes the first name that both sides have passed, and says who has it; nil at the horizon.
     private mutating func nextHead() -> Head? {
-        switch (self.own.entries.first, self.peer.entries.first) {
+        switch (self.local.entries.first, self.peer.entries.first) {
         case (nil, nil): return nil
         case (let mine?, let theirs?):
-            if mine.name < theirs.name { return self.takeOwn(mine) }
+            if mine.name < theirs.name { return self.takeLocal(mine) }
             if theirs.name < mine.name { return self.takePeer(theirs) }
-            self.own.entries.removeFirst()
+            self.local.entries.removeFirst()
             self.peer.entries.removeFirst()
             return .both(mine.name, isEqual: mine.digest == theirs.digest)
-        case (let mine?, nil): return self.peer.isComplete ? self.takeOwn(mine) : nil
-        case (nil, let theirs?): return self.own.isComplete ? self.takePeer(theirs) : nil
+        case (let mine?, nil): return self.peer.isComplete ? self.takeLocal(mine) : nil
+        case (nil, let theirs?): return self.local.isComplete ? self.takePeer(theirs) : nil
         }
     }
 
-    private mutating func takeOwn(_ entry: KeyEntry) -> Head {
-        self.own.entries.removeFirst()
-        return .own(entry.name)
+    private mutating func takeLocal(_ entry: KeyEntry) -> Head {
+        self.local.entries.removeFirst()
+        return .local(entry.name)
     }
 
     private mutating func takePeer(_ entry: KeyEntry) -> Head {
@@ -360,7 +360,7 @@ package struct ExchangeMachine: Sendable {
 
     private mutating func end(_ step: Step) -> Step {
         self.phase = .ended
-        self.own = Side()
+        self.local = Side()
         self.peer = Side()
         self.leaves = []
         self.leavesEmpty = []

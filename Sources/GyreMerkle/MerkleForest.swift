@@ -124,9 +124,9 @@ package struct MerkleForest: Sendable {
         }
         let sum = try self.sums(of: objects, in: leaf..<leaf + 1, of: partition)[0]
         self.settle()
-        let held = self.trees[partition]?.leaf(leaf) ?? 0
-        guard sum != held else { return false }
-        self.add(sum &- held, to: leaf, of: partition)
+        let stored = self.trees[partition]?.leaf(leaf) ?? 0
+        guard sum != stored else { return false }
+        self.add(sum &- stored, to: leaf, of: partition)
         self.leavesCorrected += 1
         return true
     }

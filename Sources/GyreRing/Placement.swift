@@ -34,7 +34,7 @@ struct Placement {
     /// For each node a heap of claims, greatest first.
     private var claims: [[Claim]]
     /// For each partition the ranks on its walk of the nodes that hold it, ascending.
-    private var held: [[Int]]
+    private var assignedRanks: [[Int]]
 
     /// - Parameter members: sorted by node; not empty.
     init(members: [RingMember], options: RingOptions) {
@@ -57,7 +57,7 @@ struct Placement {
         self.walk = VirtualNodes(members: members).walks(
             partitionCount: options.partitionCount, length: self.walkLength, nodeCount: members.count)
         self.claims = [[Claim]](repeating: [], count: members.count)
-        self.held = [[Int]](repeating: [], count: options.partitionCount)
+        self.assignedRanks = [[Int]](repeating: [], count: options.partitionCount)
         self.accept()
         self.collect()
     }
@@ -66,7 +66,7 @@ struct Placement {
     private mutating func accept() {
         var waiting = Array((0..<self.partitionCount).reversed())
         while let partition = waiting.popLast() {
-            while self.held[partition].count < self.replicas {
+            while self.assignedRanks[partition].count < self.replicas {
                 guard let displaced = self.ask(for: partition) else { break }
                 if displaced != partition { waiting.append(displaced) }
             }
@@ -84,21 +84,21 @@ struct Placement {
                 self.push(claim, to: node)
             } else if let worst = self.claims[node].first, claim < worst {
                 self.replaceWorst(of: node, by: claim)
-                self.held[worst.partition].removeAll { $0 == worst.rank }
-                self.hold(rank, partition)
+                self.assignedRanks[worst.partition].removeAll { $0 == worst.rank }
+                self.assign(rank, partition)
                 return worst.partition
             } else {
                 continue
             }
-            self.hold(rank, partition)
+            self.assign(rank, partition)
             return partition
         }
         return nil
     }
 
-    private mutating func hold(_ rank: Int, _ partition: Int) {
-        let place = self.held[partition].firstIndex { $0 > rank } ?? self.held[partition].count
-        self.held[partition].insert(rank, at: place)
+    private mutating func assign(_ rank: Int, _ partition: Int) {
+        let place = self.assignedRanks[partition].firstIndex { $0 > rank } ?? self.assignedRanks[partition].count
+        self.assignedRanks[partition].insert(rank, at: place)
     }
 
     /// Whether `partition` may have the node of `rank` beside those that it has.
@@ -107,11 +107,11 @@ struct Placement {
         let zone = self.zones[self.walk.nodes[start + rank]]
         var shared = 0
         var isShared = false
-        for (index, other) in self.held[partition].enumerated() {
+        for (index, other) in self.assignedRanks[partition].enumerated() {
             if other == rank { return false }
             let otherZone = self.zones[self.walk.nodes[start + other]]
             if otherZone == zone { isShared = true }
-            for earlier in self.held[partition][..<index]
+            for earlier in self.assignedRanks[partition][..<index]
             where self.zones[self.walk.nodes[start + earlier]] == otherZone {
                 shared += 1
                 break
@@ -123,8 +123,8 @@ struct Placement {
     /// Turns ranks into nodes, and completes partitions that found every node on their walk full.
     private mutating func collect() {
         var loads = self.claims.map(\.count)
-        var lists = self.held.indices.map { partition in
-            self.held[partition].map { self.walk.nodes[partition * self.walkLength + $0] }
+        var lists = self.assignedRanks.indices.map { partition in
+            self.assignedRanks[partition].map { self.walk.nodes[partition * self.walkLength + $0] }
         }
         for partition in lists.indices {
             while lists[partition].count < self.replicas {

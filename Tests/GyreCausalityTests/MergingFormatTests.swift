@@ -143,7 +143,7 @@ struct MergingFormatTests {
 
     @Test func anIntent() {
         var intent = Intent(expiry: 9)
-        intent.set(.givesLife)
+        intent.set(.setsLifetime)
         intent.set(.prepared)
         self.expect(VersionMetadata.none.intending(intent).fields[0].value, "0104 0000000000000009")
     }

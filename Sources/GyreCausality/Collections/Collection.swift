@@ -113,7 +113,7 @@ package struct Collection: Equatable, Sendable {
 
     /// What is shown at `now`, milliseconds since 1970, in the order of the keys' bytes; `body` answers false to end it.
     package func forEach(at now: UInt64, _ body: (_ key: ByteBuffer, _ value: ByteBuffer) -> Bool) {
-        self.members.forEach(0..<self.size) { !$0.lives(at: now) || body($0.key, $0.value) }
+        self.members.forEach(0..<self.size) { !$0.isLive(at: now) || body($0.key, $0.value) }
     }
 
     /// How many are shown.
@@ -121,7 +121,7 @@ package struct Collection: Equatable, Sendable {
         guard self.ending > 0, now > 0 else { return self.size }
         var count = 0
         self.members.forEach(0..<self.size) { member in
-            if member.lives(at: now) { count += 1 }
+            if member.isLive(at: now) { count += 1 }
             return true
         }
         return count
@@ -171,7 +171,7 @@ package struct Collection: Equatable, Sendable {
 
     /// The value of a member; nil if it is not there.
     package func value(of key: ByteBuffer, at now: UInt64) -> ByteBuffer? {
-        self.member(key).flatMap { $0.lives(at: now) ? $0.value : nil }
+        self.member(key).flatMap { $0.isLive(at: now) ? $0.value : nil }
     }
 
     /// Whether a member is something that was added to.
@@ -219,7 +219,7 @@ package struct Collection: Equatable, Sendable {
     package mutating func put(
         _ key: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until end: UInt64? = nil, at now: UInt64 = 0
     ) -> Bool {
-        self.change(key, to: Member(key: key, content: .bytes(value), end: end))?.lives(at: now) != true
+        self.change(key, to: Member(key: key, content: .bytes(value), end: end))?.isLive(at: now) != true
     }
 
     /// Gives the member at a place another value.
@@ -231,7 +231,7 @@ package struct Collection: Equatable, Sendable {
     /// Adds to the number that a member is, and keeps its end; the caller has looked at it.
     package mutating func add(_ change: Int64, to key: ByteBuffer, at now: UInt64) {
         var member = Member(key: key, content: .count(Counter(), adding: change))
-        if let old = self.member(key), old.lives(at: now) {
+        if let old = self.member(key), old.isLive(at: now) {
             member.end = old.end
             switch (old.content, old.origin) {
             case (.count, _):
@@ -264,7 +264,7 @@ package struct Collection: Equatable, Sendable {
     /// Removes a member; false if there was none.
     @discardableResult
     package mutating func remove(_ key: ByteBuffer, at now: UInt64) -> Bool {
-        self.change(key, to: nil)?.lives(at: now) ?? false
+        self.change(key, to: nil)?.isLive(at: now) ?? false
     }
 
     /// Removes a member unless somebody has put it whose write `context` does not cover.
@@ -290,7 +290,7 @@ package struct Collection: Equatable, Sendable {
     package mutating func removeEnded(by moment: UInt64) {
         guard self.ending > 0 else { return }
         let old = self
-        self.replaceAll(with: self.members[0..<self.size].filter { $0.lives(at: moment) })
+        self.replaceAll(with: self.members[0..<self.size].filter { $0.isLive(at: moment) })
         self.hideMembers(of: old)
     }
 

@@ -38,7 +38,7 @@ extension Version {
 
 extension Collection {
     static let form: UInt8 = 1
-    private static let isOwn: UInt8 = 1
+    private static let hasVersionOrigin: UInt8 = 1
     private static let isCount: UInt8 = 2
     private static let hasEnd: UInt8 = 4
     private static let keyBytesMax = Version.valueBytesMax
@@ -49,7 +49,7 @@ extension Collection {
     /// `isStored` is false for a version on its way to the disk, whose own members are still new.
     init?(_ version: Version, isStored: Bool) {
         guard let kind = version.collectionKind, version.bytesMissing == 0 else { return nil }
-        var (bytes, own) = (version.value, Origin?(Origin(time: version.time, dot: version.dot)))
+        var (bytes, versionOrigin) = (version.value, Origin?(Origin(time: version.time, dot: version.dot)))
         var entries = ByteReader(version.journal == nil ? ByteBuffer() : version.value)
         if version.isLargeJournal {
             // Its oldest entry is a change like any other.
@@ -60,23 +60,25 @@ extension Collection {
         }
         if entries.readableBytes > 0 {
             guard let first = try? JournalEntry(decoding: &entries) else { return nil }
-            (bytes, own) = (first.bytes, Origin(time: first.time, dot: first.dot))
+            (bytes, versionOrigin) = (first.bytes, Origin(time: first.time, dot: first.dot))
         }
-        if !isStored, entries.readableBytes == 0 { own = nil }
-        self.init(kind, bytes, by: own)
+        if !isStored, entries.readableBytes == 0 { versionOrigin = nil }
+        self.init(kind, bytes, by: versionOrigin)
         guard self.replay(&entries, isStored: isStored) else { return nil }
     }
 
-    /// Reads a whole collection that the write `own` has stored; nil for one that is being made.
-    init?(_ kind: Kind, _ bytes: ByteBuffer, by own: Origin?) {
+    /// Reads a whole collection that the write `versionOrigin` has stored; nil for one that is being made.
+    init?(_ kind: Kind, _ bytes: ByteBuffer, by versionOrigin: Origin?) {
         var (reader, hidden) = (ByteReader(bytes), HiddenNumbers())
         if bytes.getInteger(at: bytes.readerIndex) == Self.formWithHidden {
             guard (try? reader.readFixed(as: UInt8.self)) != nil, let numbers = try? HiddenNumbers(decoding: &reader)
             else { return nil }
             hidden = numbers
         }
-        guard let (tree, seen) = try? Self.members(&reader, own), reader.readableBytes == 0 else { return nil }
-        self.init(kind, tree: tree, seen: seen, dots: own.map { [$0.dot] } ?? [])
+        guard let (tree, seen) = try? Self.members(&reader, versionOrigin), reader.readableBytes == 0 else {
+            return nil
+        }
+        self.init(kind, tree: tree, seen: seen, dots: versionOrigin.map { [$0.dot] } ?? [])
         self.hidden = hidden
     }
 
@@ -85,9 +87,10 @@ extension Collection {
         do throws(DecodeError) {
             while entries.readableBytes > 0 {
                 let entry = try JournalEntry(decoding: &entries)
-                let own = isStored || entries.readableBytes > 0 ? Origin(time: entry.time, dot: entry.dot) : nil
-                let change = try Self.change(in: entry, by: own)
-                self.apply(change.members, removed: change.removed, seen: change.seen, by: own?.dot)
+                let versionOrigin =
+                    isStored || entries.readableBytes > 0 ? Origin(time: entry.time, dot: entry.dot) : nil
+                let change = try Self.change(in: entry, by: versionOrigin)
+                self.apply(change.members, removed: change.removed, seen: change.seen, by: versionOrigin?.dot)
                 if change.hidden.bytes > 0 { self.hidden.join(change.hidden) }
             }
             return true
@@ -104,10 +107,10 @@ extension Collection {
         let hidden: HiddenNumbers
     }
 
-    static func change(in entry: JournalEntry, by own: Origin?) throws(DecodeError) -> Change {
+    static func change(in entry: JournalEntry, by versionOrigin: Origin?) throws(DecodeError) -> Change {
         var reader = ByteReader(entry.bytes)
         let hidden = try Self.hiddenNumbers(of: entry, &reader)
-        let (members, seen) = try Self.members(&reader, own)
+        let (members, seen) = try Self.members(&reader, versionOrigin)
         var removed: [ByteBuffer] = []
         while reader.readableBytes > 0 { removed.append(try reader.readCounted(bytesMax: Self.keyBytesMax)) }
         return Change(members: members.all, removed: removed, seen: seen, hidden: hidden)
@@ -138,7 +141,7 @@ extension Collection {
     /// Moves past one member, and returns its key.
     static func skipMember(_ reader: inout ByteReader) throws(DecodeError) -> ByteBuffer {
         let flags = try reader.readFixed(as: UInt8.self)
-        if flags & Self.isOwn == 0 {
+        if flags & Self.hasVersionOrigin == 0 {
             _ = try reader.readVarint()
             _ = try reader.readVarint()
             _ = try reader.readFixed(as: UInt64.self)
@@ -151,7 +154,7 @@ extension Collection {
     }
 
     private static func members(
-        _ reader: inout ByteReader, _ own: Origin?
+        _ reader: inout ByteReader, _ versionOrigin: Origin?
     ) throws(DecodeError) -> (RankedTree<Member>, seen: VersionVector) {
         guard try reader.readFixed(as: UInt8.self) == Self.form else { throw .invalid(field: "collection form") }
         let seen = try VersionVector(decoding: &reader)
@@ -164,7 +167,7 @@ extension Collection {
         // As a rule one is added next.
         members.reserveCapacity(min(Int(count) + 1, width))
         for _ in 0..<Int(count) {
-            let member = try Self.member(&reader, own, seen)
+            let member = try Self.member(&reader, versionOrigin, seen)
             guard members.isEmpty || members[members.count - 1].precedes(member) else {
                 throw .invalid(field: "order of members")
             }
@@ -180,11 +183,11 @@ extension Collection {
     }
 
     private static func member(
-        _ reader: inout ByteReader, _ own: Origin?, _ seen: VersionVector
+        _ reader: inout ByteReader, _ versionOrigin: Origin?, _ seen: VersionVector
     ) throws(DecodeError) -> Member {
         let flags = try reader.readFixed(as: UInt8.self)
-        var origin = own
-        if flags & Self.isOwn == 0 {
+        var origin = versionOrigin
+        if flags & Self.hasVersionOrigin == 0 {
             let (place, distance) = (try reader.readVarint(), try reader.readVarint())
             guard place < UInt64(seen.entries.count), distance < seen.entries[Int(place)].counter else {
                 throw .truncated
@@ -202,14 +205,14 @@ extension Collection {
         }
         guard var counter = Counter(encoded: bytes) else { throw .truncated }
         let added = Counter.signed(try reader.readVarint())
-        if flags & Self.isOwn != 0 {
-            guard let own else {
+        if flags & Self.hasVersionOrigin != 0 {
+            guard let versionOrigin else {
                 return Member(key: key, content: .count(counter, adding: added), end: end, origin: nil)
             }
             if let base = counter.base, base.dot == Self.copied {
-                counter.base = Counter.Base(time: own.time, dot: own.dot, value: base.value)
+                counter.base = Counter.Base(time: versionOrigin.time, dot: versionOrigin.dot, value: base.value)
             }
-            counter.addAnew(added, by: own.dot)
+            counter.addAnew(added, by: versionOrigin.dot)
         }
         return Member(key: key, content: .count(counter, adding: 0), end: end, origin: origin)
     }
@@ -270,7 +273,7 @@ extension Collection {
     }
 
     private static func write(_ member: UnsafePointer<Member>, _ seen: VersionVector, _ writer: inout ByteWriter) {
-        var flags: UInt8 = member.pointee.origin == nil ? Self.isOwn : 0
+        var flags: UInt8 = member.pointee.origin == nil ? Self.hasVersionOrigin : 0
         if case .count = member.pointee.content { flags |= Self.isCount }
         if member.pointee.end != nil { flags |= Self.hasEnd }
         writer.writeInteger(flags)
@@ -296,8 +299,8 @@ extension Collection {
         guard !others.isEmpty, var all = Collection(version, isStored: false) else { return version }
         var isChanged = false
         for other in others {
-            guard let held = Collection(other), held.kind == all.kind else { continue }
-            isChanged = all.joinNumbers(of: held, addedBy: byRules ? version.dot.node : nil) || isChanged
+            guard let otherCollection = Collection(other), otherCollection.kind == all.kind else { continue }
+            isChanged = all.joinNumbers(of: otherCollection, addedBy: byRules ? version.dot.node : nil) || isChanged
         }
         return isChanged ? version.with(metadata: version.metadata, value: all.encodedWithHidden) : version
     }

@@ -73,13 +73,13 @@ extension CollectionJournal {
     package func largeWrite(
         for changed: Collection, limits: CollectionLimits, removalTime: UInt64, workBytesMax: Int = .max
     ) -> LargeWrite {
-        guard let own = changed.encodedChanges else { return .whole }
-        let wanted = self.bytesToDrop(for: changed, writing: own.readableBytes, limits)
+        guard let changes = changed.encodedChanges else { return .whole }
+        let wanted = self.bytesToDrop(for: changed, writing: changes.readableBytes, limits)
         guard let step = self.step(dropping: wanted, of: changed, limits, removalTime, workBytesMax) else {
             return .tooMuchWork
         }
         let isPlain = step.copied.isEmpty && step.expired.isEmpty
-        guard let value = isPlain ? own : changed.encodedChanges(copying: step.copied, removing: step.expired),
+        guard let value = isPlain ? changes : changed.encodedChanges(copying: step.copied, removing: step.expired),
             self.mark.length - step.start.length + value.readableBytes <= limits.journalBytesMax
         else { return .whole }
         let trim = JournalTrim(
@@ -115,7 +115,7 @@ extension CollectionJournal {
             for old in members {
                 guard let member = changed.member(old.key), member.origin == old.origin, taken.insert(old.key).inserted
                 else { continue }
-                if member.lives(at: removalTime) {
+                if member.isLive(at: removalTime) {
                     step.copied.append(member)
                     step.copiedBytes += member.bytes
                 } else {

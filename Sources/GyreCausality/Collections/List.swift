@@ -90,10 +90,10 @@ extension Collection {
         guard var (rank, start) = rest.first.map({ self.locate($0.lowerBound) }) else { return [] }
         while !rest.isEmpty {
             let part = self.part(at: rank)
-            let own = rest.take(within: start..<start + part.length)
-            if case .segment(let segment) = part, !own.isEmpty {
-                found.append((rank, .segment(segment.narrowed(to: own))))
-            } else if !own.isEmpty {
+            let overlap = rest.take(within: start..<start + part.length)
+            if case .segment(let segment) = part, !overlap.isEmpty {
+                found.append((rank, .segment(segment.narrowed(to: overlap))))
+            } else if !overlap.isEmpty {
                 found.append((rank, part))
             }
             (rank, start) = (rank + 1, start + part.length)

@@ -34,8 +34,8 @@ extension Collection {
             guard self.outline == other.outline else { return self.outline < other.outline }
             let order = Collection.order(self.key, other.key)
             guard order == 0 else { return order < 0 }
-            guard let own = self.origin else { return false }
-            return other.origin.map { own < $0 } ?? true
+            guard let origin = self.origin else { return false }
+            return other.origin.map { origin < $0 } ?? true
         }
 
         /// The later of several values; increments that came about on several sides add up.
@@ -50,12 +50,12 @@ extension Collection {
             if case .count = self.content { true } else { self.rivals?.contains(where: \.hasNumber) ?? false }
         }
 
-        func lives(at now: UInt64) -> Bool { self.end.map { $0 > now } ?? true }
+        func isLive(at now: UInt64) -> Bool { self.end.map { $0 > now } ?? true }
 
         /// What the numbers among it and its rivals come to.
         var sum: (counter: Counter, adding: Int64) {
             var (counter, added) = (Counter(), Int64(0))
-            if case .count(let own, let adding) = self.content { (counter, added) = (own, adding) }
+            if case .count(let existing, let adding) = self.content { (counter, added) = (existing, adding) }
             for case .count(let known, _) in (self.rivals ?? []).lazy.map(\.content) { counter.join(known) }
             return (counter, added)
         }

@@ -5,21 +5,21 @@ import NIOCore
 extension Collection {
     /// As `join`, and each number loses what the other side has removed of it.
     mutating func joinWithNumbers(_ other: Collection) {
-        let own = self
+        let local = self
         self.join(other)
-        guard own.hasNumbers || other.hasNumbers else { return }
+        guard local.hasNumbers || other.hasNumbers else { return }
         var numbers: [Member] = []
         self.members.visit { member in
             if member.pointee.hasNumber { numbers.append(member.pointee) }
         }
         for var member in numbers {
             if case .count = member.content {
-                member.content = .count(own.increments(of: member.key, joinedWith: other), adding: 0)
+                member.content = .count(local.increments(of: member.key, joinedWith: other), adding: 0)
             }
-            member.keepOnly(bases: own.bases(of: member.key, joinedWith: other), hasSeen: self.hasSeen)
+            member.keepOnly(bases: local.bases(of: member.key, joinedWith: other), hasSeen: self.hasSeen)
             self.set(member.key, to: member)
         }
-        self.hideMembers(of: own)
+        self.hideMembers(of: local)
         self.hideNumbers(of: other)
     }
 
@@ -32,19 +32,19 @@ extension Collection {
     }
 
     private func increments(of key: ByteBuffer, joinedWith other: Collection) -> Counter {
-        var own = self.increments(of: key)
+        var local = self.increments(of: key)
         var theirs = other.increments(of: key)
-        own.forgetIncrements(missingIn: theirs, hasSeen: other.hasSeen)
-        theirs.forgetIncrements(missingIn: own, hasSeen: self.hasSeen)
-        own.join(theirs)
-        return own
+        local.forgetIncrements(missingIn: theirs, hasSeen: other.hasSeen)
+        theirs.forgetIncrements(missingIn: local, hasSeen: self.hasSeen)
+        local.join(theirs)
+        return local
     }
 
     /// Bases merge as members do: a base remains unless one side has seen it and no longer has it.
     private func bases(of key: ByteBuffer, joinedWith other: Collection) -> [Counter.Base] {
-        let own = self.member(key)?.bases ?? []
+        let local = self.member(key)?.bases ?? []
         let theirs = other.member(key)?.bases ?? []
-        let kept = own.filter { base in
+        let kept = local.filter { base in
             !other.hasSeen(base.dot) || theirs.contains { $0.dot == base.dot }
         }
         return kept + theirs.filter { !self.hasSeen($0.dot) }

@@ -154,16 +154,16 @@ struct RankedTree<Element: Keyed>: Sendable {
         var keys: [Element.Key] = []
         var remaining = other.leaves.joined().makeIterator()
         var next = remaining.next()
-        self.visit { own in
-            while let theirs = next, !precedes(own.pointee, theirs) {
+        self.visit { local in
+            while let theirs = next, !precedes(local.pointee, theirs) {
                 next = remaining.next()
-                if precedes(theirs, own.pointee) {
+                if precedes(theirs, local.pointee) {
                     keys.append(theirs.key)
-                } else if areSame(own.pointee, theirs) {
+                } else if areSame(local.pointee, theirs) {
                     return
                 }
             }
-            keys.append(own.pointee.key)
+            keys.append(local.pointee.key)
         }
         while let theirs = next {
             keys.append(theirs.key)

@@ -17,18 +17,18 @@ extension Version {
     /// A list cannot be, because its writes may have to seal segments.
     package var isReplayable: Bool {
         guard let kind = self.collectionKind, kind != .list, self.journal != nil else { return false }
-        guard Life(self.metadata) != nil, !self.isEnded, !self.isLargeJournal else { return false }
+        guard Lifetime(self.metadata) != nil, !self.isEnded, !self.isLargeJournal else { return false }
         return self.bytesMissing == 0 || !self.hasHiddenNumbers || self.listsHiddenNumbers
     }
 
     /// Whether its collection has hidden numbers.
-    package var hasHiddenNumbers: Bool { Life(self.metadata)?.hasHidden ?? false }
+    package var hasHiddenNumbers: Bool { Lifetime(self.metadata)?.hasHidden ?? false }
 
     /// Whether it has hidden numbers, and each entry of its journal lists those of the members that it changes.
-    package var listsHiddenNumbers: Bool { Life(self.metadata)?.listsHidden ?? false }
+    package var listsHiddenNumbers: Bool { Lifetime(self.metadata)?.listsHidden ?? false }
 
     /// When a client last added to its collection. A replay does not change that time.
-    package var lastAddition: WallTime { Life(self).date.wall }
+    package var lastAddition: WallTime { Lifetime(self).date.wall }
 
     /// What a replica with this context lacks of the journal.
     package func entries(missingIn context: VersionVector) -> MissingEntries {
@@ -56,24 +56,24 @@ extension Version {
 package struct MergedHead: Sendable {
     /// In milliseconds since 1970; nil for never.
     package let expiry: UInt64?
-    private let life: Life
+    private let lifetime: Lifetime
     private let tally: Counter
 
     /// Returns nil unless the members of both versions count at that time, and have the same type.
     package init?(_ local: Version, _ remote: Version, remoteContext: VersionVector, at now: WallTime) {
-        guard Life(local.metadata) != nil, local.collectionKind == remote.collectionKind else { return nil }
+        guard Lifetime(local.metadata) != nil, local.collectionKind == remote.collectionKind else { return nil }
         let heads = Heads(remoteContext.covers(local.dot) ? [remote] : [local, remote], at: now)
-        guard let life = heads.life, heads.all.allSatisfy(\.lives) else { return nil }
+        guard let lifetime = heads.lifetime, heads.all.allSatisfy(\.isLive) else { return nil }
         self.expiry = heads.end == .max ? nil : heads.end
-        self.life = life
+        self.lifetime = lifetime
         self.tally = heads.counter
     }
 
     /// The metadata of a put that stores them. `Heads.prepare` reads these fields.
     package func added(to metadata: VersionMetadata) -> VersionMetadata {
-        var controls: [(ControlField, ByteBuffer)] = [(.life, self.life.encoded)]
+        var controls: [(ControlField, ByteBuffer)] = [(.lifetime, self.lifetime.encoded)]
         if !self.tally.isEmpty { controls.append((.tally, self.tally.encoded)) }
-        return metadata.replacing([.life, .tally], by: controls)
+        return metadata.replacing([.lifetime, .tally], by: controls)
     }
 }
 

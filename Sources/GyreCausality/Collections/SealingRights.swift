@@ -128,13 +128,13 @@ package struct SealingRights: Sendable {
         if self.isExclusive { return Selection(ranks: [0..<members.count], sealedBytes: list.unsealedBytes) }
         // A region that has not yet heard of the home may be sealing its own elements.
         if self.isHome {
-            return self.selectOwn(members, in: 0..<members.count, keptBytesMax: rule.longBytes / 2, rule: rule)
+            return self.selectLocal(members, in: 0..<members.count, keptBytesMax: rule.longBytes / 2, rule: rule)
         }
         guard self.home == nil, self.sealer(of: list, rule: rule) == self.table.localIndex else { return nil }
         // Another region may be popping the elements at either end, which would reappear if they were sealed.
         let start = Self.countElements(of: members, at: 0..<members.count, within: rule.segmentBytes)
         let last = Self.countElements(of: members, at: (start..<members.count).reversed(), within: rule.segmentBytes)
-        return self.selectOwn(members, in: start..<members.count - last, keptBytesMax: rule.longBytes / 2, rule: rule)
+        return self.selectLocal(members, in: start..<members.count - last, keptBytesMax: rule.longBytes / 2, rule: rule)
     }
 
     /// How many of the members at these ranks are elements that come before any segment and fit into `bytes`.
@@ -152,7 +152,7 @@ package struct SealingRights: Sendable {
         return count
     }
 
-    private func selectOwn(
+    private func selectLocal(
         _ members: RankedTree<Collection.Member>, in ranks: Range<Int>, keptBytesMax: Int, rule: SealingRule
     ) -> Selection? {
         var selection = Selection()

@@ -101,8 +101,9 @@ package struct Segment: Sendable {
         var (part, places, start) = (self, places[...], 0)
         part.left = RangeSet()
         for range in self.left.ranges {
-            for own in places.take(within: start..<start + range.count) {
-                part.left.insert(contentsOf: range.lowerBound + own.lowerBound..<range.lowerBound + own.upperBound)
+            for overlap in places.take(within: start..<start + range.count) {
+                part.left.insert(
+                    contentsOf: range.lowerBound + overlap.lowerBound..<range.lowerBound + overlap.upperBound)
             }
             start += range.count
         }
@@ -187,8 +188,10 @@ extension ArraySlice<Range<Int>> {
     mutating func take(within window: Range<Int>) -> [Range<Int>] {
         var found: [Range<Int>] = []
         while let range = self.first, range.lowerBound < window.upperBound {
-            let own = range.clamped(to: window)
-            if !own.isEmpty { found.append(own.lowerBound - window.lowerBound..<own.upperBound - window.lowerBound) }
+            let overlap = range.clamped(to: window)
+            if !overlap.isEmpty {
+                found.append(overlap.lowerBound - window.lowerBound..<overlap.upperBound - window.lowerBound)
+            }
             guard range.upperBound <= window.upperBound else { break }
             self.removeFirst()
         }

@@ -25,10 +25,10 @@ extension Heads {
             self.carryNumbers(&metadata, &value, &intent, inherits: !isRestore)
         }
 
-        var (counter, life) = (self.counter, Life(date))
-        if continues, let found = self.life {
-            life = found
-            if intent.has(.adds) || addition != nil { life.date = date }
+        var (counter, dates) = (self.counter, Lifetime(date))
+        if continues, let found = self.lifetime {
+            dates = found
+            if intent.has(.adds) || addition != nil { dates.date = date }
             if told == nil, addition != nil, self.end != .max { intent.expiry = self.end }
             if intent.has(.keepsValue), self.isHyperLogLog { intent.set(.hyperLogLog) }
             if addition != nil, !intent.has(.hyperLogLog), counter.value == nil,
@@ -38,24 +38,24 @@ extension Heads {
             }
         } else {
             counter.forget()
-            let given = self.all.lazy.map(\.life.given).max() ?? .zero
-            if isSet { counter.base = nil } else { (life.born, life.given) = (birth, isEnd ? given : given.next) }
+            let given = self.all.lazy.map(\.lifetime.given).max() ?? .zero
+            if isSet { counter.base = nil } else { (dates.born, dates.given) = (birth, isEnd ? given : given.next) }
         }
-        if intent.has(.replays), let merged = Life(metadata) {
+        if intent.has(.replays), let merged = Lifetime(metadata) {
             // The writer has merged these heads with the version of another region.
-            life = merged
+            dates = merged
             counter = metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
         }
-        if intent.has(.givesLife) || isRestore { life.given = date }
-        if intent.has(.endsAlone) { life.given = .zero }
-        (life.hasNumbers, life.hasHidden) = (intent.has(.hasNumbers), intent.has(.hasHidden))
-        life.listsHidden = intent.has(.listsHidden)
-        life.isHyperLogLog = intent.has(.hyperLogLog)
+        if intent.has(.setsLifetime) || isRestore { dates.given = date }
+        if intent.has(.endsAlone) { dates.given = .zero }
+        (dates.hasNumbers, dates.hasHidden) = (intent.has(.hasNumbers), intent.has(.hasHidden))
+        dates.listsHidden = intent.has(.listsHidden)
+        dates.isHyperLogLog = intent.has(.hyperLogLog)
         intent.set(.prepared)
 
         var controls: [(ControlField, ByteBuffer)] = []
         controls.reserveCapacity(6)
-        if !isSet || isRestore { controls.append((.life, life.encoded)) }
+        if !isSet || isRestore { controls.append((.lifetime, dates.encoded)) }
         if kind == nil || isEnd, self.followsCollection || metadata.control(.seen) != nil && isEnd || kind != nil {
             var writer = ByteWriter()
             context.encode(into: &writer)
@@ -82,19 +82,19 @@ extension Heads {
     private func carryNumbers(
         _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, _ intent: inout Intent, inherits: Bool
     ) {
-        let own = Collection.Kind(metadata)
-        guard let kind = own ?? self.kind ?? self.all.first(where: \.life.hasNumbers)?.kind else { return }
+        let writtenKind = Collection.Kind(metadata)
+        guard let kind = writtenKind ?? self.kind ?? self.all.first(where: \.lifetime.hasNumbers)?.kind else { return }
         let found =
-            inherits && self.all.contains { $0.kind == kind && $0.life.hasNumbers } ? self.collection(kind) : nil
+            inherits && self.all.contains { $0.kind == kind && $0.lifetime.hasNumbers } ? self.collection(kind) : nil
         guard found != nil || metadata.intent == nil,
-            var members = own == nil ? Collection(kind) : Collection(kind, value, by: nil)
+            var members = writtenKind == nil ? Collection(kind) : Collection(kind, value, by: nil)
         else { return }
         if let found { members.hideNumbers(of: found) }
         intent.note(members)
         intent.set(.adds, if: members.hasNewMembers)
         guard members.hasHidden else { return }
         value = members.encodedWithHidden
-        if own == nil { metadata = Counter.ending(kind) }
+        if writtenKind == nil { metadata = Counter.ending(kind) }
     }
 
     /// The put that joins these heads into one version without hidden numbers, and changes nothing that is shown; nil where they cannot be read.

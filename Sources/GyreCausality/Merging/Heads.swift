@@ -7,15 +7,15 @@ package struct Heads {
     struct Head {
         let version: Version
         let kind: Collection.Kind?
-        let life: Life
+        let lifetime: Lifetime
         /// Its own expiry in milliseconds; the greatest number for none.
         let end: UInt64
         let counter: Counter
         /// Whether it is not over.
-        var lives: Bool
+        var isLive: Bool
 
         init(_ version: Version) {
-            (self.version, self.kind, self.life) = (version, version.collectionKind, Life(version))
+            (self.version, self.kind, self.lifetime) = (version, version.collectionKind, Lifetime(version))
             self.end = version.retirement?.expiry ?? version.expiry?.milliseconds ?? .max
             self.counter =
                 self.kind == nil
@@ -23,18 +23,20 @@ package struct Heads {
             // Before format 11, only its expiry told the end of a collection.
             let isOldEnd =
                 self.kind != nil && self.end == Counter.endDate(version.time).milliseconds
-                && version.metadata.control(.life) == nil
-            self.lives = !version.metadata.isEnding && !isOldEnd
+                && version.metadata.control(.lifetime) == nil
+            self.isLive = !version.metadata.isEnding && !isOldEnd
         }
 
         func isEnded(by set: Counter.Base) -> Bool {
-            guard let own = self.counter.base, own.time >= self.life.date else { return self.life.date < set.time }
-            return own.dot != set.dot
+            guard let base = self.counter.base, base.time >= self.lifetime.date else {
+                return self.lifetime.date < set.time
+            }
+            return base.dot != set.dot
         }
 
-        func isCovered(byLifeOf other: Head) -> Bool {
-            other.life.born.wall.milliseconds < self.end
-                && max(self.life.born, self.life.date).wall.milliseconds < other.end
+        func isCovered(byLifetimeOf other: Head) -> Bool {
+            other.lifetime.born.wall.milliseconds < self.end
+                && max(self.lifetime.born, self.lifetime.date).wall.milliseconds < other.end
         }
     }
 
@@ -44,39 +46,43 @@ package struct Heads {
     /// The type that stands.
     private(set) var kind: Collection.Kind?
     /// The dates and the expiry of the living heads together; nil where nothing is shown.
-    private(set) var life: Life?
+    private(set) var lifetime: Lifetime?
     private(set) var end = UInt64.max
 
     /// Reads versions, with or without their values.
     package init(_ versions: [Version], at now: WallTime) {
         self.all = (versions.count > 1 ? Self.withoutDeleted(versions) : versions).map(Head.init)
         if self.all.count > 1 { self.endOutdated() }
-        let standing = self.all.count > 1 ? self.all.filter(\.lives) : []
+        let standing = self.all.count > 1 ? self.all.filter(\.isLive) : []
         for index in self.all.indices {
             var giver = (
-                given: self.all[index].life.given, end: self.all[index].end, isEnded: self.all[index].version.isEnded
+                given: self.all[index].lifetime.given, end: self.all[index].end,
+                isEnded: self.all[index].version.isEnded
             )
             for other in standing
-            where (other.life.given, other.end) > (giver.given, giver.end) && self.all[index].isCovered(byLifeOf: other)
+            where (other.lifetime.given, other.end) > (giver.given, giver.end)
+                && self.all[index].isCovered(byLifetimeOf: other)
             {
-                giver = (other.life.given, other.end, other.version.isEnded)
+                giver = (other.lifetime.given, other.end, other.version.isEnded)
             }
-            if giver.isEnded || giver.end <= now.milliseconds { self.all[index].lives = false }
+            if giver.isEnded || giver.end <= now.milliseconds { self.all[index].isLive = false }
             var counter = self.all[index].counter
-            if !self.all[index].lives { counter.forget() }
+            if !self.all[index].isLive { counter.forget() }
             self.counter.join(counter)
-            guard self.all[index].lives else { continue }
-            let own = self.all[index].life
-            var life = self.life ?? own
-            (life.date, life.born) = (max(life.date, own.date), min(life.born, own.born))
-            if self.life == nil || (giver.given, giver.end) > (life.given, self.end) {
-                (life.given, self.end) = (giver.given, giver.end)
+            guard self.all[index].isLive else { continue }
+            let headLifetime = self.all[index].lifetime
+            var lifetime = self.lifetime ?? headLifetime
+            (lifetime.date, lifetime.born) = (
+                max(lifetime.date, headLifetime.date), min(lifetime.born, headLifetime.born)
+            )
+            if self.lifetime == nil || (giver.given, giver.end) > (lifetime.given, self.end) {
+                (lifetime.given, self.end) = (giver.given, giver.end)
             }
-            (self.life, self.kind) = (life, self.all[index].kind)
+            (self.lifetime, self.kind) = (lifetime, self.all[index].kind)
         }
         guard self.all.count > 1, self.kind == nil else { return }
         if self.counter.value == nil, self.carrier == nil { self.counter.forgetBase() }
-        if self.counter.livingBase == nil, !self.counter.hasIncrements { self.life = nil }
+        if self.counter.livingBase == nil, !self.counter.hasIncrements { self.lifetime = nil }
     }
 
     /// Leaves out the versions that a delete marker has seen. A ballot pins such a version if the delete was coordinated
@@ -95,28 +101,30 @@ package struct Heads {
     /// Rules 2 and 3.
     private mutating func endOutdated() {
         if let set = self.all.compactMap(\.counter.base).max(by: { $1.isLater(than: $0) }) {
-            for index in self.all.indices where self.all[index].isEnded(by: set) { self.all[index].lives = false }
+            for index in self.all.indices where self.all[index].isEnded(by: set) { self.all[index].isLive = false }
         }
-        let latest = self.all.filter(\.lives).max { ($0.life.date, $0.version.dot) < ($1.life.date, $1.version.dot) }
-        for index in self.all.indices where self.all[index].kind != latest?.kind { self.all[index].lives = false }
+        let latest = self.all.filter(\.isLive).max {
+            ($0.lifetime.date, $0.version.dot) < ($1.lifetime.date, $1.version.dot)
+        }
+        for index in self.all.indices where self.all[index].kind != latest?.kind { self.all[index].isLive = false }
         // A counter and a HyperLogLog are two types, though either may have begun as the string of a `SET`.
         for (index, head) in self.all.enumerated()
-        where head.life.isHyperLogLog != latest?.life.isHyperLogLog && head.counter.hasIncrements {
-            self.all[index].lives = false
+        where head.lifetime.isHyperLogLog != latest?.lifetime.isHyperLogLog && head.counter.hasIncrements {
+            self.all[index].isLive = false
         }
     }
 
     /// Whether what is shown is a HyperLogLog that was added to.
     var isHyperLogLog: Bool {
-        self.all.contains { $0.life.isHyperLogLog && $0.lives && $0.counter.counts(in: self.counter) }
+        self.all.contains { $0.lifetime.isHyperLogLog && $0.isLive && $0.counter.counts(in: self.counter) }
     }
 
     /// The join of the heads that have something which no delete had seen; nil where they came without their values.
     private var hyperLogLog: HyperLogLog? {
         var joined: HyperLogLog?
-        for head in self.all where head.lives && head.counter.counts(in: self.counter) {
+        for head in self.all where head.isLive && head.counter.counts(in: self.counter) {
             guard let value = head.version.withoutStringJournal?.value else { continue }
-            if let own = try? HyperLogLog(value), joined?.join(own) == nil { joined = own }
+            if let sketch = try? HyperLogLog(value), joined?.join(sketch) == nil { joined = sketch }
         }
         return joined
     }
@@ -125,33 +133,34 @@ package struct Heads {
     var carrier: Version? {
         self.counter.livingBase.flatMap { base in
             self.all.first {
-                $0.lives && $0.counter.base?.dot == base.dot && $0.version.retirement?.isStripped != true
+                $0.isLive && $0.counter.base?.dot == base.dot && $0.version.retirement?.isStripped != true
             }?.version
         }
     }
 
     /// Whether the key is shown. A collection with siblings may still turn out to have no member.
-    package var exists: Bool { self.life != nil }
+    package var exists: Bool { self.lifetime != nil }
 
     /// Whether it is one string that was never added to.
     package var isPlain: Bool { self.all.count == 1 && self.kind == nil && !self.counter.hasIncrements }
 
     /// What a write has to be dated after.
     package var latest: HybridTime? {
-        self.all.lazy.map { max($0.version.time, $0.life.date, $0.life.given, $0.counter.base?.time ?? .zero) }.max()
+        self.all.lazy.map { max($0.version.time, $0.lifetime.date, $0.lifetime.given, $0.counter.base?.time ?? .zero) }
+            .max()
     }
 
     /// Whether the key has been there since before that moment.
     package func predates(_ moment: Moment) -> Bool {
-        guard let life = self.life else { return false }
-        return self.all.contains { $0.lives && moment.isAfter($0.version) }
-            || self.counter.livingBase.map { moment.isAfter($0.dot, $0.time) } ?? (life.born <= moment.date)
+        guard let lifetime = self.lifetime else { return false }
+        return self.all.contains { $0.isLive && moment.isAfter($0.version) }
+            || self.counter.livingBase.map { moment.isAfter($0.dot, $0.time) } ?? (lifetime.born <= moment.date)
     }
 
     /// The one version that a reader sees. Only a reader that writes them back needs `hiddenNumbers`.
     func shown(hiddenNumbers: Bool = false) -> Version? {
         guard self.exists,
-            let latest = self.all.filter(\.lives).map(\.version).max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
+            let latest = self.all.filter(\.isLive).map(\.version).max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
         else { return nil }
         guard self.all.count > 1 else { return latest }
         // A journal that cannot be read is shown as it is, and its reader finds it corrupt.
@@ -182,9 +191,11 @@ package struct Heads {
         var joined: Collection?
         for head in self.all {
             var members = Collection(kind)
-            if let own = Collection(head.version) {
-                members = own.kind == kind ? own : Collection(kind, members: [], seen: own.seen, dots: own.dots)
-            } else if head.lives, head.kind == kind {
+            if let headMembers = Collection(head.version) {
+                members =
+                    headMembers.kind == kind
+                    ? headMembers : Collection(kind, members: [], seen: headMembers.seen, dots: headMembers.dots)
+            } else if head.isLive, head.kind == kind {
                 return nil
             }
             if var field = head.version.metadata.control(.seen).map(ByteReader.init),
@@ -192,7 +203,7 @@ package struct Heads {
             {
                 members.see(seen)
             }
-            if !head.lives { members.removeAll() }
+            if !head.isLive { members.removeAll() }
             if joined?.joinWithNumbers(members) == nil { joined = members }
         }
         return joined

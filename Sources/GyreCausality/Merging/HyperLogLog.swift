@@ -93,16 +93,16 @@ package struct HyperLogLog: Sendable {
         guard !other.dense.isEmpty else { return other.visit { _ = self.raise($0) } }
         self.makeDense()
         // One command may join thousands, so the four registers in each three bytes are taken together.
-        self.dense.withUnsafeMutableBufferPointer { own in
+        self.dense.withUnsafeMutableBufferPointer { target in
             other.dense.withUnsafeBufferPointer { theirs in
                 for at in stride(from: 0, to: Self.denseBytes, by: 3) {
-                    let a = UInt32(own[at]) | UInt32(own[at + 1]) << 8 | UInt32(own[at + 2]) << 16
+                    let a = UInt32(target[at]) | UInt32(target[at + 1]) << 8 | UInt32(target[at + 2]) << 16
                     let b = UInt32(theirs[at]) | UInt32(theirs[at + 1]) << 8 | UInt32(theirs[at + 2]) << 16
                     let low: UInt32 = max(a & 0x3F, b & 0x3F) | max(a & 0xFC0, b & 0xFC0)
                     let high: UInt32 = max(a & 0x3F000, b & 0x3F000) | max(a & 0xFC0000, b & 0xFC0000)
-                    own[at] = UInt8(truncatingIfNeeded: low)
-                    own[at + 1] = UInt8(truncatingIfNeeded: (low | high) >> 8)
-                    own[at + 2] = UInt8(truncatingIfNeeded: high >> 16)
+                    target[at] = UInt8(truncatingIfNeeded: low)
+                    target[at + 1] = UInt8(truncatingIfNeeded: (low | high) >> 8)
+                    target[at + 2] = UInt8(truncatingIfNeeded: high >> 16)
                 }
             }
         }

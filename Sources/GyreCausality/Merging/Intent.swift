@@ -10,7 +10,7 @@ package struct Intent: Equatable, Sendable {
         /// It puts a member.
         case adds = 2
         /// It is an `EXPIRE` or a `PERSIST`.
-        case givesLife = 4
+        case setsLifetime = 4
         /// Its string is the one that was read.
         case keepsValue = 8
         /// Its collection has numbers, and hidden ones.

@@ -87,10 +87,10 @@ package final class AdmissionWindow {
     /// Stops counting stalled transactions, and refuses those that have waited too long.
     package func onTick(at now: Instant) {
         // If most transactions are slow, those without locks are waiting for each other. More would prolong that.
-        let lockPatience = max(Self.stalledAfter, self.limit.commonLatency * 8)
+        let lockTimeout = max(Self.stalledAfter, self.limit.commonLatency * 8)
         for ticket in self.tickets {
-            let patience = ticket.hasLocks ? Self.stalledAfter : lockPatience
-            if now.since(ticket.admittedAt) >= patience { self.stopCounting(ticket) }
+            let timeout = ticket.hasLocks ? Self.stalledAfter : lockTimeout
+            if now.since(ticket.admittedAt) >= timeout { self.stopCounting(ticket) }
         }
         self.tickets.removeAll { !$0.isCounted }
         invariant(!self.tickets.isEmpty || self.weight == 0, "an empty admission window has a weight")

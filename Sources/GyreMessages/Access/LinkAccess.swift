@@ -41,11 +41,11 @@ package struct LinkAccess: Hashable, Sendable {
     package func objection(in region: String, toLinking other: LinkAccess, in otherRegion: String) -> String? {
         if let reason = self.objection(in: region, to: other, in: otherRegion) { return reason }
         // Either stored mode may win. That changes nothing if `--auth` overrides both at both ends.
-        guard let own = self.stored, let theirs = other.stored, own != theirs,
-            max(own, theirs) > min(self.least, other.least)
+        guard let local = self.stored, let theirs = other.stored, local != theirs,
+            max(local, theirs) > min(self.least, other.least)
         else { return nil }
         return
-            "the authentication mode is '\(own.text)' in region \(region) but '\(theirs.text)' in region "
+            "the authentication mode is '\(local.text)' in region \(region) but '\(theirs.text)' in region "
             + "\(otherRegion); set the same mode in both with 'gyre auth' first"
     }
 

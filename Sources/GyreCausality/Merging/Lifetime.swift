@@ -2,7 +2,7 @@ package import GyreBase
 package import NIOCore
 
 /// The three dates by which a version meets its siblings (docs/internals/causality.md#merging). Pure value.
-struct Life {
+struct Lifetime {
     /// That of the latest `SET` or addition.
     var date: HybridTime
     /// That of the `SET` or the creation of the key.
@@ -22,16 +22,16 @@ struct Life {
     init(_ version: Version) {
         self.init(version.time)
         guard !version.metadata.isEmpty else { return }
-        guard let life = Life(version.metadata) else {
+        guard let lifetime = Lifetime(version.metadata) else {
             self.hasNumbers = [.hash, .sorted].contains(version.collectionKind)
             return
         }
-        self = life
+        self = lifetime
     }
 
     /// Returns nil if the field is missing.
     init?(_ metadata: VersionMetadata) {
-        var field = metadata.control(.life)
+        var field = metadata.control(.lifetime)
         guard let (flags, date, born, given) = field?.readMultipleIntegers(as: (UInt8, UInt64, UInt64, UInt64).self)
         else { return nil }
         self.date = HybridTime(rawValue: date)
@@ -67,7 +67,7 @@ extension Version {
     package var isSet: Bool { !self.metadata.hasControls && self.collectionKind == nil }
 
     /// Whether its collection may have numbers, which a write that removes them has to keep hidden.
-    package var mayHaveNumbers: Bool { Life(self).hasNumbers }
+    package var mayHaveNumbers: Bool { Lifetime(self).hasNumbers }
 
     /// When a retired version expired, and whether it has lost its value.
     var retirement: (expiry: UInt64, isStripped: Bool)? {
@@ -77,7 +77,8 @@ extension Version {
 
     /// What every owner makes of it long after its expiry. A text gives up its bytes, since an `EXPIRE` elsewhere has a copy of its own.
     fileprivate var retired: Version {
-        let isStripped = self.collectionKind == nil && Counter.number(self.value) == nil && !Life(self).isHyperLogLog
+        let isStripped =
+            self.collectionKind == nil && Counter.number(self.value) == nil && !Lifetime(self).isHyperLogLog
         var field = ByteBuffer()
         field.writeMultipleIntegers(self.expiry?.milliseconds ?? 0, isStripped ? 1 : 0 as UInt8)
         let metadata = (isStripped ? self.metadata.head : self.metadata).replacing([.retired], by: [(.retired, field)])
@@ -94,7 +95,7 @@ extension Siblings {
     /// Whether they have no date of the last three seconds. A locked write is dated back, and must still come after a `SET` that another owner
     /// has not dropped yet.
     package func hasRested(at now: WallTime) -> Bool {
-        self.versions.allSatisfy { max($0.time, Life($0).date).wall.milliseconds + 3_000 <= now.milliseconds }
+        self.versions.allSatisfy { max($0.time, Lifetime($0).date).wall.milliseconds + 3_000 <= now.milliseconds }
     }
 
     /// As `hidingExpired`, but these versions stay, retired.
@@ -114,11 +115,11 @@ extension Siblings {
     /// Whether encoded siblings are collections that merge by the rules. Only their join says whether a member is left.
     package static func awaitJoin(_ record: ByteBuffer) -> Bool {
         guard let versions = try? Siblings(encoded: record).versions, versions.count > 1 else { return false }
-        return versions.contains { $0.collectionKind != nil && $0.metadata.control(.life) != nil }
+        return versions.contains { $0.collectionKind != nil && $0.metadata.control(.lifetime) != nil }
     }
 
     /// Whether encoded siblings are one collection with hidden numbers.
     package static func hideNumbers(_ record: ByteBuffer) -> Bool {
-        Siblings(journal: record)?.versions.first.map { Life($0).hasHidden } ?? false
+        Siblings(journal: record)?.versions.first.map { Lifetime($0).hasHidden } ?? false
     }
 }
