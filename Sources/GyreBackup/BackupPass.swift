@@ -29,7 +29,7 @@ struct BackupPass: Sendable {
         let source = WatchedSource(self.source)
         return try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
-                await source.watch(patience: Self.stallNotice) { node in
+                await source.watch(timeout: Self.stallNotice) { node in
                     self.meter.say("waiting for \(self.name(of: node)), which is not responding")
                 }
             }

@@ -10,10 +10,10 @@ struct BucketRestore {
     let job: RestoreJob
 
     func run(_ report: inout RestoreReport) async throws {
-        let own = try await self.job.requests.bucketRecords()
+        let existing = try await self.job.requests.bucketRecords()
         let differing = self.job.backup.buckets.filter { record in
             self.job.options.selection.has(bucket: record.name.bytes)
-                && own.first { $0.name == record.name }?.properties ?? BucketProperties() != record.properties
+                && existing.first { $0.name == record.name }?.properties ?? BucketProperties() != record.properties
         }
         guard !differing.isEmpty else { return }
         let pages = try await NotePages(self.job.requests, partition: RestoreNote.partitionOfBuckets)
@@ -21,7 +21,7 @@ struct BucketRestore {
         var chosen: [BucketRecord] = []
         for record in differing {
             let name = try ObjectName(bucket: record.name.bytes, key: ByteBuffer(staticString: "properties"))
-            let found = own.first { $0.name == record.name }
+            let found = existing.first { $0.name == record.name }
             let counter = found?.version.counter ?? 0
             let fingerprint = found.map { RestoreNote.fingerprint(of: $0.properties, counter: counter) }
             notes = notes.filter { $0.name != name || $0.fingerprint == fingerprint }

@@ -8,7 +8,7 @@ import Synchronization
 /// The views of one consistent cut, as the source of a backup (docs/internals/backups.md).
 final class CutSource: BackupSource {
     /// How long a node may take for an answer before it counts as down.
-    private static let patience = Duration.seconds(30)
+    private static let requestTimeout = Duration.seconds(30)
     /// For how long a request is repeated after errors that may be transient.
     private static let repeatPeriod = Duration.seconds(10)
     /// An attempt takes at most 5 s on its coordinator.
@@ -206,7 +206,7 @@ final class CutSource: BackupSource {
         let deadline = ContinuousClock.now + Self.repeatPeriod
         while true {
             do throws(GyreError) {
-                return try await self.client.cut(request, at: node, timeout: Self.patience)
+                return try await self.client.cut(request, at: node, timeout: Self.requestTimeout)
             } catch {
                 let isTransient = error.code == .connectionLost || error.code == .unavailable || error.code == .timeout
                 guard isTransient, ContinuousClock.now < deadline else { throw error }

@@ -7,7 +7,7 @@ import GyreRing
 /// The live stores of a cluster whose members cannot all take a cut. Each partition is copied as it is at that moment.
 struct LiveSource: BackupSource {
     /// How long an owner may take for an answer before it counts as down.
-    private static let patience = Duration.seconds(30)
+    private static let requestTimeout = Duration.seconds(30)
 
     private let client: GyreClient
     private let ownersByPartition: [[NodeID]]
@@ -25,7 +25,7 @@ struct LiveSource: BackupSource {
     func ask(_ question: ExchangeQuestion, about partition: Int, at owner: NodeID) async throws(GyreError)
         -> ExchangeAnswer
     {
-        try await self.client.compare(partition, question, at: owner, timeout: Self.patience)
+        try await self.client.compare(partition, question, at: owner, timeout: Self.requestTimeout)
     }
 
     /// Live stores do not show their hints. The backup waits for hinted handoff instead.

@@ -23,7 +23,7 @@ extension RestoreJob {
                             .segmentBytes,
                         let id = SegmentID(key: entry.name.key)
                     else { return false }
-                    _ = try await self.requests.patiently {
+                    _ = try await self.requests.withRetries {
                         try await client.call(
                             id.put(value, self.requests.nextID(), writes: writes), timeout: .seconds(30))
                     }

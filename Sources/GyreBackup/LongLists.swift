@@ -80,7 +80,7 @@ struct LongLists {
     /// Fetches a head or a segment, and returns whether it exists.
     private mutating func fetch(_ name: ObjectName, from client: GyreClient, _ shape: MerkleShape) async throws -> Bool
     {
-        let response = try await RestoreRequests(client).patiently { try await client.stored(name) }
+        let response = try await RestoreRequests(client).withRetries { try await client.stored(name) }
         var object: KeptObject?
         self.heads[name] = nil
         if case .found(let record) = response {

@@ -18,7 +18,7 @@ struct NotePages: Sendable {
         self.partition = partition
         while true {
             let name = try RestoreNote.name(ofPage: self.pages.count, partition: partition)
-            let found = try await requests.patiently { try await requests.read(name) }.versions
+            let found = try await requests.withRetries { try await requests.read(name) }.versions
             guard !found.isEmpty else { return }
             for version in found {
                 guard let page = try? RestoreNote.list(decoding: version.value) else {
@@ -53,7 +53,7 @@ struct NotePages: Sendable {
     private func write(_ changed: [Int], of pages: [ByteBuffer]) async throws {
         try await sideBySide(changed) { page in
             let name = try RestoreNote.name(ofPage: page, partition: self.partition)
-            try await self.requests.patiently {
+            try await self.requests.withRetries {
                 let seen = Seen.given(try await self.requests.read(name).context)
                 guard page < pages.count else { return try await self.requests.delete(name, seen: seen) }
                 try await self.requests.put(

@@ -23,10 +23,10 @@ final class PartitionCopy {
     /// What the earlier backup had in files that are still intact, by name.
     private var known: [ObjectName: KeptObject] = [:]
     /// What the owners hold, as far as they were asked. The objects in `staged` have no place yet.
-    private var held: [ObjectName: KeptObject] = [:]
-    /// The sums of `held`.
+    private var stored: [ObjectName: KeptObject] = [:]
+    /// The sums of `stored`.
     private var tree = MerkleTree()
-    /// Whether an owner has told all that it holds. Until then, `held` may have what only the earlier backup had.
+    /// Whether an owner has told all that it holds. Until then, `stored` may have what only the earlier backup had.
     private var isSettled = false
     /// New records that the writer does not have yet.
     private var staged: [ObjectName: ByteBuffer] = [:]
@@ -52,7 +52,7 @@ final class PartitionCopy {
         for (name, object) in earlier.objects where object.place.map({ earlier.files[$0.file] != nil }) ?? true {
             self.set(name, object)
         }
-        self.known = self.held
+        self.known = self.stored
     }
 
     private var partition: Int { self.earlier.partition }
@@ -62,7 +62,7 @@ final class PartitionCopy {
         let differing = try await self.differingLeaves(of: owner)
         if !self.isSettled, !differing.isEmpty {
             let replaced = Set(differing)
-            for name in self.held.keys where replaced.contains(self.shape.leaf(of: name.token)) { self.remove(name) }
+            for name in self.stored.keys where replaced.contains(self.shape.leaf(of: name.token)) { self.remove(name) }
         }
         for leaves in differing.runs {
             // One pass over the disk where most is wanted, else only what has changed.
@@ -84,14 +84,14 @@ final class PartitionCopy {
     /// Gives the writer the index, and returns the number of keys. `place` locates the earlier index, which is kept if nothing has changed.
     func finish(earlierAt place: Manifest.Index?) throws(BackupError) -> UInt64 {
         try self.writeStaged()
-        if let place, self.known.count == self.earlier.objects.count, self.held == self.known {
+        if let place, self.known.count == self.earlier.objects.count, self.stored == self.known {
             self.writer.keep(self.earlier, at: place)
         } else {
             var index = PartitionIndex(partitionCount: self.shape.partitionCount, partition: self.partition)
-            index.objects = self.held.sorted { $0.key < $1.key }.map { (name: $0.key, object: $0.value) }
+            index.objects = self.stored.sorted { $0.key < $1.key }.map { (name: $0.key, object: $0.value) }
             try self.writer.add(index)
         }
-        return UInt64(self.held.count { $0.value.hasValue && $0.key.bucket != SegmentID.bucket })
+        return UInt64(self.stored.count { $0.value.hasValue && $0.key.bucket != SegmentID.bucket })
     }
 
     // MARK: - Asking an owner
@@ -144,8 +144,8 @@ final class PartitionCopy {
     private func takeChanges(in leaves: Range<Int>, from owner: NodeID) async throws {
         try await self.list(leaves, of: owner) { page in
             var wanted: [ObjectName] = []
-            for entry in page where self.held[entry.name]?.digest != entry.digest {
-                if self.held[entry.name] == nil, let object = self.known[entry.name], object.digest == entry.digest {
+            for entry in page where self.stored[entry.name]?.digest != entry.digest {
+                if self.stored[entry.name] == nil, let object = self.known[entry.name], object.digest == entry.digest {
                     self.set(self.kept(entry.name), object)
                 } else {
                     wanted.append(entry.name)
@@ -196,10 +196,10 @@ final class PartitionCopy {
         for entry in entries {
             let siblings = try Siblings(encoded: entry.record)
             let object = KeptObject(entry, siblings)
-            let held = self.held[entry.name]
-            guard held?.digest != object.digest else { continue }
+            let stored = self.stored[entry.name]
+            guard stored?.digest != object.digest else { continue }
             incoming.append((entry, siblings, object))
-            if let held, let conflict = RecordEntry(entry.name, held) { conflicts.append(conflict) }
+            if let stored, let conflict = RecordEntry(entry.name, stored) { conflicts.append(conflict) }
         }
         let written = try self.writer.records(of: conflicts)
         for (entry, siblings, object) in incoming {
@@ -216,7 +216,7 @@ final class PartitionCopy {
     }
 
     private func stage(_ entry: NamedRecord, as object: KeptObject) {
-        guard self.held[entry.name]?.digest != object.digest else { return }
+        guard self.stored[entry.name]?.digest != object.digest else { return }
         let name = self.kept(entry.name)
         if let known = self.known[name], known.digest == object.digest {
             self.staged[name] = nil
@@ -239,18 +239,18 @@ final class PartitionCopy {
         }
         self.stagedNames = []
         self.stagedBytes = 0
-        for (name, place) in zip(names, try self.writer.add(records)) { self.held[name]?.place = place }
+        for (name, place) in zip(names, try self.writer.add(records)) { self.stored[name]?.place = place }
     }
 
     private func set(_ name: ObjectName, _ object: KeptObject) {
-        let old = self.held.updateValue(object, forKey: name)
+        let old = self.stored.updateValue(object, forKey: name)
         self.tree.replace(
             self.shape.leaf(of: name.token), old: self.salt.element(name.token, digest: old?.digest),
             new: self.salt.element(name.token, digest: object.digest))
     }
 
     private func remove(_ name: ObjectName) {
-        guard let old = self.held.removeValue(forKey: name) else { return }
+        guard let old = self.stored.removeValue(forKey: name) else { return }
         self.staged[name] = nil
         self.tree.replace(
             self.shape.leaf(of: name.token), old: self.salt.element(name.token, digest: old.digest), new: 0)

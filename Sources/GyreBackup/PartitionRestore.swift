@@ -164,13 +164,13 @@ struct PartitionRestore: Sendable {
 
     /// Removes a key if each of its versions has a note. A write that comes in between is not in the context, and stays.
     private func remove(_ name: ObjectName, provenBy notes: [RestoreNote]) async throws -> Bool {
-        let found = try await self.requests.patiently { try await self.requests.read(name) }
+        let found = try await self.requests.withRetries { try await self.requests.read(name) }
         let noted = Set(notes.map(\.fingerprint))
         guard !found.versions.isEmpty, noted.isSuperset(of: found.versions.map(RestoreNote.fingerprint)) else {
             return false
         }
         guard !self.options.isDry else { return true }
-        return try await self.requests.patiently { try await self.requests.delete(name, found: found) }
+        return try await self.requests.withRetries { try await self.requests.delete(name, found: found) }
     }
 }
 

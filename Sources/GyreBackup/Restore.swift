@@ -118,9 +118,9 @@ package struct Restore: Sendable {
         guard let source = nodes.min() else {
             throw BackupError("the receipt of backup \(backup.name) is damaged: it lists no nodes")
         }
-        let isOwn = backup.receipt.isOf(cluster: status.reports[0].cluster, nodes: status.nodeNames)
+        let isSameCluster = backup.receipt.isOf(cluster: status.reports[0].cluster, nodes: status.nodeNames)
         let rule = RestoreRule(
-            target: self.options.into != nil ? .otherBucket : isOwn ? .sameCluster : .otherCluster,
+            target: self.options.into != nil ? .otherBucket : isSameCluster ? .sameCluster : .otherCluster,
             beganMilliseconds: backup.receipt.beganMilliseconds, nodes: nodes)
         return RestoreJob(
             requests: RestoreRequests(self.client), meter: self.meter, backup: backup, segments: SegmentTable(backup),
@@ -148,12 +148,13 @@ package struct Restore: Sendable {
     private func requireMeant(_ newest: StoredBackup, for status: ClusterStatus) throws(BackupError) {
         let (cluster, nodes) = (status.reports[0].cluster, status.nodeNames)
         guard !newest.receipt.isOf(cluster: cluster, nodes: nodes) else { return }
-        guard let own = try self.destination.newest(where: { $0.isOf(cluster: cluster, nodes: nodes) })?.name else {
+        guard let matching = try self.destination.newest(where: { $0.isOf(cluster: cluster, nodes: nodes) })?.name
+        else {
             return
         }
         throw BackupError(
             "the newest backup is from a different cluster, so nothing was restored. Use "
-                + "'--backup \(own)' for the newest backup of this cluster, or '--backup "
+                + "'--backup \(matching)' for the newest backup of this cluster, or '--backup "
                 + "\(newest.name)' for the backup of the other cluster."
         )
     }

@@ -7,7 +7,7 @@ import Synchronization
 /// What a restore asks of the cluster about one key or bucket. Safe from any thread.
 final class RestoreRequests: Sendable {
     private static let attemptsMax = 12
-    private static let patience = Duration.seconds(10)
+    private static let requestTimeout = Duration.seconds(10)
 
     let client: GyreClient
     private let strictKeys: StrictKeys
@@ -16,11 +16,11 @@ final class RestoreRequests: Sendable {
 
     init(_ client: GyreClient) {
         self.client = client
-        self.strictKeys = StrictKeys(client, timeout: Self.patience)
+        self.strictKeys = StrictKeys(client, timeout: Self.requestTimeout)
     }
 
     /// A large record gets one more second for every 4 MiB.
-    private static func timeout(forBytes bytes: Int) -> Duration { Self.patience + .seconds(bytes >> 22) }
+    private static func timeout(forBytes bytes: Int) -> Duration { Self.requestTimeout + .seconds(bytes >> 22) }
 
     /// Names a write of this process.
     func nextID() -> RequestID {
@@ -28,7 +28,7 @@ final class RestoreRequests: Sendable {
     }
 
     /// Does `body` anew while the cluster fails in a way that passes.
-    func patiently<Result>(_ body: () async throws -> Result) async throws -> Result {
+    func withRetries<Result>(_ body: () async throws -> Result) async throws -> Result {
         var pause = Duration.milliseconds(20)
         for _ in 1..<Self.attemptsMax {
             do {
@@ -68,7 +68,7 @@ final class RestoreRequests: Sendable {
 
     func delete(_ name: ObjectName, seen: Seen) async throws {
         let delete = DeleteRequest(id: self.nextID(), name: name, seen: seen)
-        _ = try await self.client.call(.delete(delete), timeout: Self.patience)
+        _ = try await self.client.call(.delete(delete), timeout: Self.requestTimeout)
     }
 
     /// Deletes what a read has found. Returns false if the key is strict and has changed since.
@@ -77,7 +77,7 @@ final class RestoreRequests: Sendable {
         let mode = try await self.mode(for: name, found: found, overwrites: false)
         do throws(GyreError) {
             _ = try await self.client.call(
-                mode.delete(name, version: version, id: self.nextID()), timeout: Self.patience)
+                mode.delete(name, version: version, id: self.nextID()), timeout: Self.requestTimeout)
             return true
         } catch {
             guard error.code == .exists else { throw error }
@@ -95,14 +95,14 @@ final class RestoreRequests: Sendable {
     /// Runs `body` again if a client has changed the key between its read and its write.
     func repeatingAfterConflict<Result>(_ body: () async throws -> Result) async throws -> Result {
         for _ in 1..<LoadMode.attemptsMax {
-            do { return try await self.patiently(body) } catch let error as GyreError where error.code == .exists {
+            do { return try await self.withRetries(body) } catch let error as GyreError where error.code == .exists {
                 continue
             }
         }
-        return try await self.patiently(body)
+        return try await self.withRetries(body)
     }
 
-    func bucketRecords() async throws -> [BucketRecord] { try await self.patiently(self.client.bucketRecords) }
+    func bucketRecords() async throws -> [BucketRecord] { try await self.withRetries(self.client.bucketRecords) }
 
     func set(_ properties: BucketProperties, of bucket: BucketName) async throws {
         let changes: [BucketChange] = [
@@ -110,8 +110,8 @@ final class RestoreRequests: Sendable {
             .primaryWrites(properties.primaryWrites), .siblings(properties.siblings),
             .timeToLive(properties.timeToLiveMilliseconds), .sloppy(properties.sloppy),
         ]
-        _ = try await self.patiently {
-            try await self.client.call(.admin(.bucketSet(bucket, changes)), timeout: Self.patience)
+        _ = try await self.withRetries {
+            try await self.client.call(.admin(.bucketSet(bucket, changes)), timeout: Self.requestTimeout)
         }
     }
 }

@@ -36,10 +36,10 @@ struct RestoreRule: Sendable {
     static func isSame(_ found: [Version], as wanted: [Version]) -> Bool {
         func isCopy(_ version: Version, _ other: Version) -> Bool {
             guard version.hasValue(of: other) else { return false }
-            guard let own = version.expiry?.milliseconds, let theirs = other.expiry?.milliseconds else {
+            guard let expiry = version.expiry?.milliseconds, let theirs = other.expiry?.milliseconds else {
                 return version.expiry == other.expiry
             }
-            return version.time == other.time || max(own, theirs) - min(own, theirs) <= Self.expiryTolerance
+            return version.time == other.time || max(expiry, theirs) - min(expiry, theirs) <= Self.expiryTolerance
         }
         if found.count == 1, let latest = wanted.last, isCopy(found[0], latest) { return true }
         return found.count == wanted.count && wanted.allSatisfy { version in found.contains { isCopy($0, version) } }
@@ -56,8 +56,8 @@ struct RestoreRule: Sendable {
         return found.versions.contains { version in
             if wanted.contains(where: { $0.time == version.time && version.hasValue(of: $0) }) { return false }
             let fingerprint = RestoreNote.fingerprint(of: version)
-            let own = notes.filter { $0.fingerprint == fingerprint && self.nodes.contains($0.source) }
-            if !own.isEmpty { return !own.contains(where: self.follows) }
+            let matching = notes.filter { $0.fingerprint == fingerprint && self.nodes.contains($0.source) }
+            if !matching.isEmpty { return !matching.contains(where: self.follows) }
             // Where siblings do not merge by the rules, `EXPIRE` and `PERSIST` date a value only one step later.
             return self.target != .otherCluster
                 || version.time.wall.milliseconds + Self.datedBackMax > self.beganMilliseconds

@@ -69,11 +69,11 @@ struct UserBackup {
 
 extension GyreClient {
     /// How long a question about users may take; the first user of a cluster waits for all nodes.
-    static let accessPatience = Duration.seconds(10)
+    static let accessTimeout = Duration.seconds(10)
 
     /// What a node answers about users.
     func accessReport(_ request: AccessRequest) async throws -> AccessReport {
-        guard case .access(let report) = try await self.call(.admin(.access(request)), timeout: Self.accessPatience)
+        guard case .access(let report) = try await self.call(.admin(.access(request)), timeout: Self.accessTimeout)
         else { throw BackupError.unexpectedResponse }
         return report
     }

@@ -66,8 +66,8 @@ struct UserRestore {
         let present = Set(known.flatMap(\.present).compactMap { try? UserName($0) })
         let removed = Set(known.flatMap(\.removed).compactMap { try? UserName($0) })
         for user in users {
-            if let own = report.users.first(where: { $0.name == user.name }) {
-                if user.isShown(as: own) {
+            if let existing = report.users.first(where: { $0.name == user.name }) {
+                if user.isShown(as: existing) {
                     self.outcome.present.append(user.name)
                 } else {
                     self.outcome.differing.append(user.name)
@@ -105,7 +105,7 @@ struct UserRestore {
                 if !self.isDry {
                     let (client, wanted) = (self.client, self.wanted)
                     // A refusal now is that of an earlier attempt, whose answer was lost.
-                    _ = try await self.requests.patiently { try await client.accessUnlessDenied(.setMode(wanted)) }
+                    _ = try await self.requests.withRetries { try await client.accessUnlessDenied(.setMode(wanted)) }
                 }
                 (self.outcome.mode, self.outcome.isModeSet) = (self.wanted, true)
             } catch let error as GyreError {
@@ -120,7 +120,7 @@ struct UserRestore {
     }
 
     private func ask(_ request: AccessRequest) async throws -> AccessReport? {
-        try await self.requests.patiently { try await self.client.accessUnlessDenied(request) }
+        try await self.requests.withRetries { try await self.client.accessUnlessDenied(request) }
     }
 
     /// False when somebody else has added another user of that name meanwhile.
@@ -131,15 +131,15 @@ struct UserRestore {
         if !rights.rules.isEmpty { changes.append(.setRules(rights.rules, was: UserRules())) }
         changes.append(rights.isEnabled ? .enable : .disable)
         do {
-            _ = try await self.requests.patiently {
+            _ = try await self.requests.withRetries {
                 try await self.client.accessReport(.change(user.name, changes, mustBeNew: true))
             }
             return true
         } catch let error as GyreError {
-            guard let own = try await self.ask(.user(user.name))?.users.first else {
+            guard let existing = try await self.ask(.user(user.name))?.users.first else {
                 throw Self.refusal("user \(user.name)", error)
             }
-            return user.isShown(as: own)
+            return user.isShown(as: existing)
         }
     }
 

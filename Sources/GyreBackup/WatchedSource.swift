@@ -16,13 +16,13 @@ final class WatchedSource: BackupSource {
 
     init(_ source: any BackupSource) { self.source = source }
 
-    /// Calls `report` once for each owner that leaves a question unanswered for `patience`. Runs until the task is cancelled.
-    func watch(patience: Duration, report: (NodeID) -> Void) async {
+    /// Calls `report` once for each owner that leaves a question unanswered for `timeout`. Runs until the task is cancelled.
+    func watch(timeout: Duration, report: (NodeID) -> Void) async {
         var reported: Set<NodeID> = []
         // The only error is the cancellation.
-        while (try? await Task.sleep(for: patience / 5)) != nil {
+        while (try? await Task.sleep(for: timeout / 5)) != nil {
             for request in self.requests.withLock({ Array($0.values) })
-            where ContinuousClock.now - request.sent >= patience {
+            where ContinuousClock.now - request.sent >= timeout {
                 if reported.insert(request.owner).inserted { report(request.owner) }
             }
         }

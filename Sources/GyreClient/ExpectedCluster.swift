@@ -19,11 +19,11 @@ package struct ExpectedCluster: Sendable {
         switch (self.id, clusterID) {
         case (nil, nil):
             return nil
-        case (let own?, let other?):
-            return own == other
-                ? nil : "belongs to another cluster: its cluster ID is \(other), but this client expects \(own)"
-        case (let own?, nil):
-            return self.members.contains(node) ? nil : "has no cluster ID, but this client expects \(own)"
+        case (let expected?, let other?):
+            return expected == other
+                ? nil : "belongs to another cluster: its cluster ID is \(other), but this client expects \(expected)"
+        case (let expected?, nil):
+            return self.members.contains(node) ? nil : "has no cluster ID, but this client expects \(expected)"
         case (nil, let other?):
             guard self.members.isEmpty || self.members.contains(node) else {
                 return "has cluster ID \(other) and is not a member of the cluster that this client was connected to"
@@ -35,8 +35,8 @@ package struct ExpectedCluster: Sendable {
 
     /// Whether the node that sent `welcome` is known to belong to this cluster.
     package func includes(_ welcome: Welcome) -> Bool {
-        guard let own = self.id, let other = welcome.clusterID else { return self.members.contains(welcome.node) }
-        return own == other
+        guard let expected = self.id, let other = welcome.clusterID else { return self.members.contains(welcome.node) }
+        return expected == other
     }
 
     /// Takes the ID and the members from a report; false if it comes from a node that is not accepted.

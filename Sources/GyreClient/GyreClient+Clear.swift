@@ -43,13 +43,13 @@ extension GyreClient {
             throw Self.unexpectedResponse
         }
         var walk = ClearWalk(buckets: [ByteBuffer(string: bucket)], prefix: prefix, moment: moment)
-        let patience = self.options.timeout * Self.patience
+        let clearTimeout = self.options.timeout * Self.timeoutFactor
         return try await withTaskGroup(of: (ClearRequest, Result<ClearedKeys, GyreError>).self) { group in
             var lastForward = ContinuousClock.now
             var mayHaveDeleted = false
             while true {
                 while let request = walk.next() {
-                    group.addTask { (request, await self.clear(request, timeout: patience)) }
+                    group.addTask { (request, await self.clear(request, timeout: clearTimeout)) }
                 }
                 guard let (request, result) = await group.next() else {
                     return Result<Int, GyreError>.success(Int(clamping: walk.deleted))
@@ -63,7 +63,7 @@ extension GyreClient {
                 case .failure(let error):
                     // A page can fail after it has deleted some of its keys.
                     if error.mayPass || error.code == .closed { mayHaveDeleted = true }
-                    guard error.mayPass, .now - lastForward < patience else {
+                    guard error.mayPass, .now - lastForward < clearTimeout else {
                         group.cancelAll()
                         guard mayHaveDeleted else { return .failure(error) }
                         let remedy =

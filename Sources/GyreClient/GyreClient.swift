@@ -44,7 +44,7 @@ public final class GyreClient: Sendable {
     /// Whether it was closed, or its loop shut down, which takes no more work then.
     private let isOver = NIOLockedValueBox(false)
     /// Ends with `close()`; `run` waits for it.
-    let life = AsyncStream<Never>.makeStream()
+    let lifetime = AsyncStream<Never>.makeStream()
 
     /// Starts to look for the cluster in the background; nothing is connected yet when this returns.
     /// - Parameters:
@@ -146,7 +146,7 @@ public final class GyreClient: Sendable {
             }
         }
         self.isOver.withLockedValue { $0 = true }
-        self.life.continuation.finish()
+        self.lifetime.continuation.finish()
     }
 
     // MARK: - For programs of the project

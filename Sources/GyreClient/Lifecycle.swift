@@ -10,12 +10,12 @@ extension GyreClient {
     public func run() async {
         #if ServiceLifecycle
             await withGracefulShutdownHandler {
-                for await _ in self.life.stream {}
+                for await _ in self.lifetime.stream {}
             } onGracefulShutdown: {
-                self.life.continuation.finish()
+                self.lifetime.continuation.finish()
             }
         #else
-            for await _ in self.life.stream {}
+            for await _ in self.lifetime.stream {}
         #endif
         await self.close()
     }

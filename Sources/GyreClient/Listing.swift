@@ -12,7 +12,7 @@ public struct NamePage: Hashable, Sendable {
 
 extension GyreClient {
     /// How many times as long as another request a page may take, if nothing is said: it looks at up to 65,536 objects of every owner.
-    static let patience = 10
+    static let timeoutFactor = 10
 
     /// A part of the keys of `bucket`, tombstones and expired values left out.
     ///
@@ -62,8 +62,8 @@ extension GyreClient {
             position = from
         }
         let request = ListRequest(bucket: bucket, prefix: prefix, from: position, limit: UInt32(limit))
-        let patience = timeout ?? self.options.timeout * Self.patience
-        guard case .listed(let page) = try await self.call(.list(request), timeout: patience) else {
+        let pageTimeout = timeout ?? self.options.timeout * Self.timeoutFactor
+        guard case .listed(let page) = try await self.call(.list(request), timeout: pageTimeout) else {
             throw Self.unexpectedResponse
         }
         return NamePage(names: page.names, cursor: page.next.map { String($0.rawValue) })

@@ -81,7 +81,7 @@ package final class NodeConnection {
     /// The protocol version that the handshake agreed on.
     private var format = FormatVersion.first
     /// Commits that wait for the handshake: a node that does not know them would end the connection.
-    private var held: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
+    private var buffered: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
     private var channel: (any Channel)?
     private var outlet: (any Outlet)?
     private var decoder = FrameDecoder()
@@ -99,7 +99,7 @@ package final class NodeConnection {
     /// Whether it ended because one side did not accept the other.
     private(set) var wasRefused = false
     /// Calls that wait for an answer.
-    package var callsInFlight: Int { self.calls.count - self.freePlaces.count + self.held.count }
+    package var callsInFlight: Int { self.calls.count - self.freePlaces.count + self.buffered.count }
     /// Whether an operation may be sent now; else it waits in the `NodeLine`.
     var hasRoom: Bool {
         self.callsInFlight < Self.operationsMax && self.out.readableBytes < Self.waitingBytesMax
@@ -177,7 +177,7 @@ package final class NodeConnection {
         let left = (deadline - NIODeadline.now()).nanoseconds
         guard left > 0 else { return self.later(completion, .timeout) }
         if let (format, feature) = request.formatNeeded {
-            guard self.state == .open else { return self.hold(request, deadline, completion) }
+            guard self.state == .open else { return self.bufferCall(request, deadline, completion) }
             guard self.format >= format else {
                 let text =
                     "\(self.address.place) runs a version that does not support \(feature): upgrade all nodes "
@@ -186,7 +186,7 @@ package final class NodeConnection {
             }
         }
         if self.state != .open, request.dependsOnFormat {
-            return self.hold(request, deadline, completion)
+            return self.bufferCall(request, deadline, completion)
         }
         let place = self.freePlaces.popLast() ?? self.calls.count
         self.generation = (self.generation + 1) & 0xFFFF_FFFF
@@ -213,8 +213,8 @@ package final class NodeConnection {
     package func close() { self.end("closed by the client") }
 
     /// Keeps a call until the connection is open, or until its deadline.
-    private func hold(_ request: ClientRequest, _ deadline: NIODeadline, _ completion: @escaping Completion) {
-        self.held.append((request, deadline, completion))
+    private func bufferCall(_ request: ClientRequest, _ deadline: NIODeadline, _ completion: @escaping Completion) {
+        self.buffered.append((request, deadline, completion))
         if deadline < self.sweepAt { self.scheduleSweep(at: deadline) }
     }
 
@@ -249,11 +249,11 @@ package final class NodeConnection {
 
     private func sweepDeadlines() {
         let now = NIODeadline.now()
-        for call in self.held where call.deadline <= now {
+        for call in self.buffered where call.deadline <= now {
             self.later(call.completion, .notSent(reason: self.handshakeTimeoutReason))
         }
-        self.held.removeAll { $0.deadline <= now }
-        var earliest = self.held.map(\.deadline).min() ?? NIODeadline.distantFuture
+        self.buffered.removeAll { $0.deadline <= now }
+        var earliest = self.buffered.map(\.deadline).min() ?? NIODeadline.distantFuture
         var expired: [Completion] = []
         for place in self.calls.indices {
             guard let completion = self.calls[place].completion else { continue }
@@ -373,9 +373,9 @@ package final class NodeConnection {
 
     private func open() {
         self.state = .open
-        let held = self.held
-        self.held = []
-        for call in held { self.send(call.request, deadline: call.deadline, completion: call.completion) }
+        let buffered = self.buffered
+        self.buffered = []
+        for call in buffered { self.send(call.request, deadline: call.deadline, completion: call.completion) }
         self.flush()
     }
 
@@ -391,8 +391,8 @@ package final class NodeConnection {
         self.channel?.close(promise: nil)
         self.channel = nil
         self.out = ByteBuffer()
-        for call in self.held { self.later(call.completion, failure) }
-        self.held = []
+        for call in self.buffered { self.later(call.completion, failure) }
+        self.buffered = []
         let waiting = self.calls.compactMap(\.completion)
         self.calls = []
         self.freePlaces = []

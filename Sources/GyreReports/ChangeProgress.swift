@@ -15,7 +15,7 @@ package struct ChangeProgress: Sendable {
         let owners = Set(status.reports.flatMap(\.members).filter { $0.ownedSlots > 0 }.map(\.record.node))
         let leaving = members.filter { $0.state == .leaving }
         func names(_ records: [MemberRecord]) -> String { records.map(\.name).sorted().joined(separator: ", ") }
-        let isWished = members.contains { record in
+        let isRequested = members.contains { record in
             owners.contains(record.node)
                 ? record.state == .leaving || record.state == .removed
                 : record.state == .joining && !record.isHeld && record.liveness != .dead
@@ -29,7 +29,7 @@ package struct ChangeProgress: Sendable {
                 + (late.isEmpty ? "" : ", waiting for \(late.joined(separator: ", "))")
         } else if status.isRingChanging {
             self.line = "the ring is changing"
-        } else if isWished {
+        } else if isRequested {
             let dead = members.filter { owners.contains($0.node) && $0.state != .removed && $0.liveness == .dead }
             self.line = "the change has not started yet" + (dead.isEmpty ? "" : ", waiting for \(names(dead))")
         } else if left > 0 {

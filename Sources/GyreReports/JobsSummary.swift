@@ -17,9 +17,9 @@ package struct JobsSummary: Sendable {
 
     /// Joins the answers, so that what several nodes take part in is one job.
     package init(_ cluster: ClusterAnswers<JobsQuestion.Answer>) {
-        let own = Self.each(\.jobs, in: cluster)
+        let nodeJobs = Self.each(\.jobs, in: cluster)
         // A repair goes on without its coordinator.
-        let parts = Self.each(\.repairParts, in: cluster).filter { part in !own.contains { $0.1.id == part.1.id } }
+        let parts = Self.each(\.repairParts, in: cluster).filter { part in !nodeJobs.contains { $0.1.id == part.1.id } }
         let shared = Self.grouped(Self.each(\.shared, in: cluster), by: \.kind).map { nodes, jobs in
             var job = jobs[0]
             job.milliseconds = jobs.compactMap(\.milliseconds).max()
@@ -28,7 +28,7 @@ package struct JobsSummary: Sendable {
         let clears = Self.grouped(Self.each(\.clears, in: cluster), by: \.subject).compactMap { nodes, parts in
             Self.clear(parts).map { (nodes, $0) }
         }
-        let all: [(String, Job)] = shared + own + parts + clears
+        let all: [(String, Job)] = shared + nodeJobs + parts + clears
         self.jobs = all.sorted { $0.1.kind < $1.1.kind }.map { (node: $0.0, job: $0.1) }
         let now = cluster.answers.map(\.answer.now).max() ?? 0
         self.lastBackup = cluster.answers.compactMap(\.answer.lastBackup).max { $0.ended < $1.ended }.map {

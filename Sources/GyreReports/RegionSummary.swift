@@ -44,9 +44,9 @@ package struct RegionSummary: Sendable {
         }.values.sorted { $0.region < $1.region }
         self.removal = answers.compactMap(\.removal).max()
         self.isRemovalAccepted = answers.allSatisfy { $0.hasLinksOff ?? false }
-        guard let own = self.region else { return }
-        let homes = self.removal == nil ? [own] + self.links.map(\.region) : []
-        let remedy = self.removal == nil ? "home=\(own)" : "home=none"
+        guard let localRegion = self.region else { return }
+        let homes = self.removal == nil ? [localRegion] + self.links.map(\.region) : []
+        let remedy = self.removal == nil ? "home=\(localRegion)" : "home=none"
         for bucket in (try? await client.buckets(timeout: timeout)) ?? [] {
             guard let home = bucket.home, !homes.contains(home) else { continue }
             self.homeProblems.append(
@@ -58,15 +58,15 @@ package struct RegionSummary: Sendable {
     /// One line for people.
     package var text: String? {
         guard let region = self.region else { return nil }
-        var own = "region \(region)"
+        var localText = "region \(region)"
         if let removal = self.removal {
             // Until the operator accepts the removal, `problems` gives its cause.
-            own = self.isRemovalAccepted ? removal.text(for: region) : "region \(region) (not linked)"
+            localText = self.isRemovalAccepted ? removal.text(for: region) : "region \(region) (not linked)"
         }
         let links = self.links.map {
             "\($0.region) is \($0.state), lag \($0.lagText), incoming lag \($0.incomingLagText)"
         }
-        return ([own] + links).joined(separator: "; ")
+        return ([localText] + links).joined(separator: "; ")
     }
 
     /// What an operator should look at.

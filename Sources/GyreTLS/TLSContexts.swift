@@ -26,10 +26,10 @@ package struct TLSContexts: Sendable {
         func certificates(_ all: [[UInt8]]) throws -> [NIOSSLCertificate] {
             try all.map { try NIOSSLCertificate(bytes: $0, format: .der) }
         }
-        let own = try certificates(chain).map { NIOSSLCertificateSource.certificate($0) }
+        let localChain = try certificates(chain).map { NIOSSLCertificateSource.certificate($0) }
         let privateKey = NIOSSLPrivateKeySource.privateKey(try NIOSSLPrivateKey(bytes: key, format: .pem))
         let roots = NIOSSLTrustRoots.certificates(try certificates(authorities))
-        var server = TLSConfiguration.makeServerConfiguration(certificateChain: own, privateKey: privateKey)
+        var server = TLSConfiguration.makeServerConfiguration(certificateChain: localChain, privateKey: privateKey)
         server.minimumTLSVersion = .tlsv12
         server.cipherSuites = Self.ciphers
         server.trustRoots = roots
@@ -41,7 +41,7 @@ package struct TLSContexts: Sendable {
         peer.cipherSuites = Self.ciphers
         peer.trustRoots = roots
         peer.certificateVerification = .noHostnameVerification
-        peer.certificateChain = own
+        peer.certificateChain = localChain
         peer.privateKey = privateKey
         peer.shutdownTimeout = Self.shutdownTimeout
         self.server = try NIOSSLContext(configuration: server)

@@ -69,7 +69,7 @@ package struct TableRow: Sendable {
     var storedBytes: Int { self.value.bytes + self.metadata.encodedBytesMax }
 
     /// Whether anything of it is left at `now`.
-    package func lives(at now: UInt64) -> Bool {
+    package func isLive(at now: UInt64) -> Bool {
         if case .collection(let members) = self.value, members.isEmpty(at: now) { return false }
         return self.expiry ?? .max > now
     }
@@ -77,7 +77,7 @@ package struct TableRow: Sendable {
     /// Whether all but the expiry of the key is the same.
     package func hasValue(of other: TableRow, at now: UInt64) -> Bool {
         guard self.metadata == other.metadata, self.value.type == other.value.type else { return false }
-        if case .string(let own) = self.value, case .string(let others) = other.value { return own == others }
+        if case .string(let bytes) = self.value, case .string(let others) = other.value { return bytes == others }
         return (try? self.value.json(.base64, at: now).line) == (try? other.value.json(.base64, at: now).line)
     }
 
@@ -133,13 +133,14 @@ extension TableRow {
 
     private static func metadata(_ fields: Fields) throws -> VersionMetadata {
         let type = try fields.spelled("content_type") { try $1.bytes($0) } ?? ByteBuffer()
-        let own = try fields.spelled("metadata") { object, spelling in
+        let userFields = try fields.spelled("metadata") { object, spelling in
             try object.unwrapped().pairs().map {
                 MetadataField(name: try spelling.bytes(.text($0)), value: try spelling.bytes($1))
             }
         }
-        guard type.readableBytes > 0 || own != nil else { return .none }
-        guard let metadata = try? VersionMetadata(contentType: type, fields: own ?? []), !metadata.hasTooManyFields
+        guard type.readableBytes > 0 || userFields != nil else { return .none }
+        guard let metadata = try? VersionMetadata(contentType: type, fields: userFields ?? []),
+            !metadata.hasTooManyFields
         else {
             throw TableError(
                 "content_type is limited to \(VersionMetadata.contentTypeBytesMax) bytes, and metadata to "
@@ -147,7 +148,7 @@ extension TableRow {
             )
         }
         guard !Collection.Kind.allCases.contains(where: { $0.metadata.contentType == type }),
-            !(own ?? []).contains(where: { $0.name.readableBytesView.first == 0 })
+            !(userFields ?? []).contains(where: { $0.name.readableBytesView.first == 0 })
         else { throw TableError("this content_type or metadata is reserved for Gyre") }
         return metadata
     }

@@ -91,7 +91,7 @@ struct BackupPassTests {
         defer { asking.cancel() }
         let watching = Task { () -> [NodeID] in
             var reported: [NodeID] = []
-            await source.watch(patience: .milliseconds(10)) { owner in
+            await source.watch(timeout: .milliseconds(10)) { owner in
                 reported.append(owner)
                 withUnsafeCurrentTask { $0?.cancel() }
             }

@@ -87,7 +87,7 @@ package final class AuditLog: Sendable {
         self.waitingBytesMax = options.waitingBytesMax
         self.writer = AuditWriter(options, onChange: onChange)
         do throws(FileError) { try self.writer.open() } catch { throw AuditError(error) }
-        self.append(AuditEntry(.own("opened"), answer: nil))
+        self.append(AuditEntry(.logEvent("opened"), answer: nil))
     }
 
     /// What became of the events so far.
@@ -118,7 +118,7 @@ package final class AuditLog: Sendable {
 
     /// Writes what waits and gives the file back. Later events are dropped, and commands refused.
     package func close() async {
-        self.append(AuditEntry(.own("closed"), answer: nil))
+        self.append(AuditEntry(.logEvent("closed"), answer: nil))
         self.state.withLock { $0.isClosed = true }
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             self.queue.async {

@@ -6,7 +6,7 @@ struct AuditEntry: Sendable {
     enum Content {
         case event(AuditEvent)
         /// Something that the log says of itself.
-        case own(String, count: UInt64? = nil)
+        case logEvent(String, count: UInt64? = nil)
     }
 
     let content: Content
@@ -88,11 +88,11 @@ final class AuditWriter: @unchecked Sendable {
     private func noteDropped(_ count: UInt64) {
         guard count > 0 else { return }
         var sum = count
-        if case .own(_, let before?)? = self.backlog.last?.content {
+        if case .logEvent(_, let before?)? = self.backlog.last?.content {
             sum += before
             self.backlog.removeLast()
         }
-        self.backlog.append(AuditEntry(.own("dropped", count: sum), answer: nil))
+        self.backlog.append(AuditEntry(.logEvent("dropped", count: sum), answer: nil))
     }
 
     /// One call of the system for many lines.
@@ -128,7 +128,7 @@ final class AuditWriter: @unchecked Sendable {
         case .event(let event):
             let fields = event.fields(node: node, hasKey: self.options.hasKeys)
             return AuditLine.append(fields, time: entry.time, after: link, to: &lines)
-        case .own(let operation, let count):
+        case .logEvent(let operation, let count):
             let fields: [(String, String?)] = [("node", node), ("category", "log"), ("operation", operation)]
             return AuditLine.append(fields, count: count, time: entry.time, after: link, to: &lines)
         }

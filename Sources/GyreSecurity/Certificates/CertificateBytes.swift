@@ -24,17 +24,17 @@ struct CertificateBytes {
         for use: CertificateFiles.Use, now: WallTime
     ) throws(CertificateFileError) -> LoadedCertificate {
         let chain = try self.certificates(self.files.certificate, self.certificate)
-        let own = chain[0]
+        let leaf = chain[0]
         let key = try self.matchingKey(chain)
-        try self.checkDates(own, now)
-        try self.checkUse(own, use)
+        try self.checkDates(leaf, now)
+        try self.checkUse(leaf, use)
         let roots = try self.certificates(self.files.authorities, self.authorities)
-        let signers = try self.signers(of: own, chain, roots, now)
+        let signers = try self.signers(of: leaf, chain, roots, now)
         return LoadedCertificate(
             chain: try self.bytes(chain), key: Array(key.text.utf8), authorities: try self.bytes(roots),
-            name: CertifiedName(own), hosts: CertificateFacts(own).hosts,
-            expires: signers.map(\.expires).reduce(own.expires, min),
-            renewal: CertificateRenewal(own, signers: signers), digest: self.digest)
+            name: CertifiedName(leaf), hosts: CertificateFacts(leaf).hosts,
+            expires: signers.map(\.expires).reduce(leaf.expires, min),
+            renewal: CertificateRenewal(leaf, signers: signers), digest: self.digest)
     }
 
     private func certificates(_ path: String, _ bytes: [UInt8]) throws(CertificateFileError) -> [Certificate] {
@@ -83,33 +83,33 @@ struct CertificateBytes {
 
     // MARK: - The certificate
 
-    private func checkDates(_ own: Certificate, _ now: WallTime) throws(CertificateFileError) {
+    private func checkDates(_ leaf: Certificate, _ now: WallTime) throws(CertificateFileError) {
         let path = self.files.certificate
-        guard own.begins <= now else {
+        guard leaf.begins <= now else {
             throw CertificateFileError(
                 .notYetValid, path,
                 """
-                the certificate is not valid before \(RFC3339.format(own.begins)), and the system time is \
+                the certificate is not valid before \(RFC3339.format(leaf.begins)), and the system time is \
                 \(RFC3339.format(now))
                 """,
                 cure: "correct the clock or wait")
         }
-        guard now <= own.expires else {
+        guard now <= leaf.expires else {
             throw CertificateFileError(
-                .expired, path, "the certificate expired on \(RFC3339.format(own.expires))", cure: Self.renewal(own))
+                .expired, path, "the certificate expired on \(RFC3339.format(leaf.expires))", cure: Self.renewal(leaf))
         }
     }
 
-    private static func renewal(_ own: Certificate) -> String {
-        guard let name = CertifiedName(own) else { return "request a new one from its issuer" }
+    private static func renewal(_ leaf: Certificate) -> String {
+        guard let name = CertifiedName(leaf) else { return "request a new one from its issuer" }
         return "renew it with 'gyre certs \(name.role.rawValue) \(name.name)'"
     }
 
     /// A certificate that says what it is for is taken for nothing else.
-    private func checkUse(_ own: Certificate, _ use: CertificateFiles.Use) throws(CertificateFileError) {
-        guard let uses = try? own.extensions.extendedKeyUsage, !uses.contains(.any) else { return }
+    private func checkUse(_ leaf: Certificate, _ use: CertificateFiles.Use) throws(CertificateFileError) {
+        guard let uses = try? leaf.extensions.extendedKeyUsage, !uses.contains(.any) else { return }
         let path = self.files.certificate
-        let name = CertifiedName(own)
+        let name = CertifiedName(leaf)
         if use == .server, !uses.contains(.serverAuth) {
             throw CertificateFileError(
                 .unsuitable, path,
@@ -126,25 +126,25 @@ struct CertificateBytes {
 
     // MARK: - The signers
 
-    /// The certificates between `own` and a CA, and the CA.
+    /// The certificates between `leaf` and a CA, and the CA.
     ///
     /// A look ahead at what peers will do with TLS, for the sake of a message that names the file. They need a CA that has signed itself, as
     /// BoringSSL does.
     private func signers(
-        of own: Certificate, _ chain: [Certificate], _ roots: [Certificate], _ now: WallTime
+        of leaf: Certificate, _ chain: [Certificate], _ roots: [Certificate], _ now: WallTime
     ) throws(CertificateFileError) -> [Certificate] {
         let path = self.files.authorities
         var search = SignerSearch(roots: roots, others: Array(chain.dropFirst()) + roots.filter { !$0.isSelfIssued })
-        if let found = search.path(from: own, where: { $0.begins <= now && now <= $0.expires }) { return found }
-        if let found = search.path(from: own, where: { _ in true }) {
-            let old = found.first { now > $0.expires || $0.begins > now } ?? own
+        if let found = search.path(from: leaf, where: { $0.begins <= now && now <= $0.expires }) { return found }
+        if let found = search.path(from: leaf, where: { _ in true }) {
+            let old = found.first { now > $0.expires || $0.begins > now } ?? leaf
             let name = CertificateFacts(old).subject
             throw CertificateFileError(
                 .expired, path,
                 "the CA '\(name)', which signed \(self.files.certificate), has expired or is not valid yet",
                 cure: "renew the CA (with 'gyre certs init --renew' if Gyre created it)")
         }
-        let last = search.furthest ?? own
+        let last = search.furthest ?? leaf
         let issuer = CertificateFacts(last).issuer
         throw CertificateFileError(
             .untrusted, path, "does not contain the CA '\(issuer)', which signed \(self.files.certificate)",
@@ -167,10 +167,10 @@ private struct SignerSearch {
         self.others = others
     }
 
-    mutating func path(from own: Certificate, where isFit: (Certificate) -> Bool) -> [Certificate]? {
+    mutating func path(from leaf: Certificate, where isFit: (Certificate) -> Bool) -> [Certificate]? {
         self.checks = 0
-        if self.roots.contains(own) { return [] }
-        return self.path([own], isFit)
+        if self.roots.contains(leaf) { return [] }
+        return self.path([leaf], isFit)
     }
 
     private mutating func path(_ way: [Certificate], _ isFit: (Certificate) -> Bool) -> [Certificate]? {

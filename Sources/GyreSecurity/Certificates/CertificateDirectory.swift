@@ -209,7 +209,7 @@ package struct CertificateDirectory: Sendable {
         guard role == .node else { return [] }
         let kept = texts.isEmpty ? old.map { CertificateFacts($0).hosts } ?? [] : []
         var names: [HostName] = []
-        for text in texts + kept + HostName.ownMachine {
+        for text in texts + kept + HostName.localMachine {
             guard let name = HostName(text) else {
                 throw CertificateMakingError(
                     wrongUse: "invalid host '\(text)'; use a host name or IP address without a port")

@@ -11,10 +11,10 @@ package struct CertificateRenewal: Hashable, Sendable {
     /// When it ends, if it is a CA; nil for the certificate itself.
     package let authorityEnd: WallTime?
 
-    init(_ own: Certificate, signers: [Certificate]) {
-        let first = signers.reduce(own) { Self.due($1) < Self.due($0) ? $1 : $0 }
+    init(_ leaf: Certificate, signers: [Certificate]) {
+        let first = signers.reduce(leaf) { Self.due($1) < Self.due($0) ? $1 : $0 }
         self.due = Self.due(first)
-        self.authorityEnd = first == own ? nil : first.expires
+        self.authorityEnd = first == leaf ? nil : first.expires
     }
 
     /// When a quarter of its lifetime is left: what renews by itself when a third is left has failed by then.

@@ -5,7 +5,7 @@ import X509
 /// A host as certificates name it: a DNS name or an address. Pure value.
 struct HostName: Hashable {
     /// Names that every certificate of a node has, for clients on its own machine.
-    static let ownMachine = ["localhost", "127.0.0.1", "::1"]
+    static let localMachine = ["localhost", "127.0.0.1", "::1"]
     /// In a certificate, at most.
     static let countMax = 100
 

@@ -94,7 +94,7 @@ struct BenchCommand: AsyncParsableCommand {
     var seed: UInt64 = 42
     @Option(
         help: "Bucket to use. With --resp, this is a key prefix instead: the keys are BUCKET:key0, BUCKET:key1, ...")
-    var bucket = BenchSettings.ownBucket
+    var bucket = BenchSettings.defaultBucket
     @Option(
         help: """
             Whether all clients share one connection to each node, as in the Swift client library, or each client \

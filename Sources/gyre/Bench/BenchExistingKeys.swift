@@ -22,7 +22,7 @@ extension BenchCommand {
         options.login = target.login
         options.timeout = max(.seconds(5), self.cluster.timeout.duration)
         for address in settings.resp { try await self.protectKeys(at: address, settings, options) }
-        guard settings.resp.isEmpty, self.bucket != BenchSettings.ownBucket else { return }
+        guard settings.resp.isEmpty, self.bucket != BenchSettings.defaultBucket else { return }
         let client = try GyreClient(nodes: target.nodes, options: options)
         let remedy = "omit --bucket, or add --overwrite to replace any existing keys"
         let foreignKey: String?
@@ -51,7 +51,7 @@ extension BenchCommand {
                     bucket: self.bucket, keys: keys[start...].prefix(Self.readsAtOnce))
                 {
                     let found = try result.get()
-                    guard found.siblings.allSatisfy({ self.isOwn($0.value) }) else { return key }
+                    guard found.siblings.allSatisfy({ self.isBenchValue($0.value) }) else { return key }
                 }
             }
             cursor = page.cursor
@@ -95,7 +95,7 @@ extension BenchCommand {
             let starts = try await connection.exchange(keys.map { [ByteBuffer(string: "GETRANGE"), $0] + range })
             for (key, start) in zip(keys, starts) {
                 switch start {
-                case .bulk(let value): if !self.isOwn(value) { return String(buffer: key) }
+                case .bulk(let value): if !self.isBenchValue(value) { return String(buffer: key) }
                 case .error(let text) where text.hasPrefix("WRONGTYPE"): return String(buffer: key)
                 default: throw SourceConnection.refusal(of: "GETRANGE", start, by: server)
                 }
@@ -118,7 +118,7 @@ extension BenchCommand {
         }
     }
 
-    private func isOwn(_ value: ByteBuffer) -> Bool {
+    private func isBenchValue(_ value: ByteBuffer) -> Bool {
         let start = value.readableBytesView.prefix(Self.signatureBytes)
         return start.isEmpty ? self.valueSize.bytes == 0 : Self.signature.readableBytesView.starts(with: start)
     }

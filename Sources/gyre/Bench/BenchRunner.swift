@@ -9,7 +9,7 @@ import NIOCore
 /// Settings of one run, checked.
 struct BenchSettings: Sendable {
     /// The default bucket, whose keys belong to the benchmark.
-    static let ownBucket = "bench"
+    static let defaultBucket = "bench"
 
     /// How connections are encrypted; nil for not at all.
     var tls: TLSOptions?
@@ -24,7 +24,7 @@ struct BenchSettings: Sendable {
     var valueBytes = 100
     var ratePerSecond: UInt64?
     var seed: UInt64 = 42
-    var bucket = BenchSettings.ownBucket
+    var bucket = BenchSettings.defaultBucket
     var timeout = TimeSpan.seconds(1)
     /// Every client has connections of its own, as the clients of `redis-benchmark` have; else all share one a node, as the
     /// callers of one `GyreClient` do. Either way a client has one request in flight.

@@ -12,9 +12,9 @@ struct ChangeWaiter {
     let client: GyreClient
     let isQuiet: Bool
 
-    /// Polls until the node named is what it shall be and no change goes on; fails when nothing moves for `patience`.
+    /// Polls until the node named is what it shall be and no change goes on; fails when nothing moves for `stallTimeout`.
     func wait(
-        _ what: String, patience: Duration = .seconds(120), until isDone: (ClusterStatus) -> Bool
+        _ what: String, stallTimeout: Duration = .seconds(120), until isDone: (ClusterStatus) -> Bool
     ) async throws {
         let clock = ContinuousClock()
         var moved = clock.now
@@ -46,10 +46,10 @@ struct ChangeWaiter {
                 // Over its socket only that node could be asked, and it has ended.
                 return
             }
-            guard clock.now - moved < patience else {
+            guard clock.now - moved < stallTimeout else {
                 throw CommandFailure(
                     .quorumMissed,
-                    "'\(what)' has made no progress for \(patience.components.seconds) "
+                    "'\(what)' has made no progress for \(stallTimeout.components.seconds) "
                         + "s\(last.isEmpty ? "" : " (\(last))"). It continues in the background. "
                         + "Check it with 'gyre status'.",
                     mayHaveHappened: true

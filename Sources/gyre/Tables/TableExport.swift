@@ -63,10 +63,10 @@ enum TableExport {
             throw InputError(
                 "the list '\(KeyText(key).word)' is too large for JSON Lines or CSV; export to an RDB file instead")
         }
-        guard let held = HeldRows(response, key: key, at: now) else {
+        guard let stored = StoredRows(response, key: key, at: now) else {
             throw InputError("the stored value of '\(KeyText(key).word)' is corrupt")
         }
-        return held.rows
+        return stored.rows
     }
 
     private static func show(_ bytes: ByteBuffer) {
@@ -77,7 +77,7 @@ enum TableExport {
 }
 
 /// What the cluster holds under a key, as rows.
-struct HeldRows {
+struct StoredRows {
     var rows: [TableRow] = []
     let context: VersionVector
 

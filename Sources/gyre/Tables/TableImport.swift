@@ -79,10 +79,10 @@ struct TableImport {
     private func report(_ tally: ImportTally, _ failures: LoadFailures) throws {
         let isDry = self.command.dryRun
         if self.command.cluster.json {
-            let own: [(String, JSONText)] = [
+            let summaryFields: [(String, JSONText)] = [
                 ("bucket", .text(self.bucket.name)), (isDry ? "dry_run" : "copied", tally.json),
             ]
-            StandardStreams.writeLine(JSONText.object(own + failures.jsonFields).line)
+            StandardStreams.writeLine(JSONText.object(summaryFields + failures.jsonFields).line)
         } else {
             let title = "\(isDry ? "dry run for" : "copied to") bucket \(self.bucket.name): \(tally.summary)"
             for line in [title] + tally.lines([.conflict]) + failures.lines { StandardStreams.writeLine(line) }
@@ -166,17 +166,17 @@ struct TableImport {
     }
 
     private func plan(for rows: [TableRow], _ response: ClientResponse, at now: UInt64) -> Result<Plan, GyreError> {
-        let wanted = rows.filter { $0.lives(at: now) }
+        let wanted = rows.filter { $0.isLive(at: now) }
         guard !wanted.isEmpty else { return .success(Plan(outcome: .expired)) }
         guard response != .failed(.longList) else {
             return .failure(
                 GyreError(
                     .badRequest, "this key already holds a list that is too large to compare; delete the key first"))
         }
-        guard let held = HeldRows(response, key: rows[0].key, at: now) else {
+        guard let stored = StoredRows(response, key: rows[0].key, at: now) else {
             return .failure(GyreError(.corrupt, "the stored value of this key is corrupt; delete the key first"))
         }
-        var others = held.rows
+        var others = stored.rows
         let missing = wanted.filter { row in
             others.firstIndex { self.isEqual(row, $0, at: now) }.map { others.remove(at: $0) } == nil
         }
@@ -185,14 +185,14 @@ struct TableImport {
         guard !missing.isEmpty || !others.isEmpty else { return .success(Plan(outcome: .equal)) }
         guard others.isEmpty || self.command.overwrite else { return .success(Plan(outcome: .conflict)) }
         // An import that was stopped may have left some of the siblings.
-        if others.isEmpty, !held.rows.isEmpty { return .success(Plan(outcome: .written, rows: missing)) }
+        if others.isEmpty, !stored.rows.isEmpty { return .success(Plan(outcome: .written, rows: missing)) }
         let wasAbsent = if case .notFound = response { true } else { false }
-        return .success(Plan(outcome: .written, rows: wanted, context: held.context, wasAbsent: wasAbsent))
+        return .success(Plan(outcome: .written, rows: wanted, context: stored.context, wasAbsent: wasAbsent))
     }
 
-    private func isEqual(_ row: TableRow, _ held: TableRow, at now: UInt64) -> Bool {
-        guard row.hasValue(of: held, at: now) else { return false }
-        guard let expiry = held.expiry else { return row.expiry == nil && row.ttl == nil }
+    private func isEqual(_ row: TableRow, _ stored: TableRow, at now: UInt64) -> Bool {
+        guard row.hasValue(of: stored, at: now) else { return false }
+        guard let expiry = stored.expiry else { return row.expiry == nil && row.ttl == nil }
         // A TTL that has run since an earlier import begins again only with --overwrite.
         guard let wanted = row.expiry else {
             return !self.command.overwrite && (row.ttl != nil || self.bucket.timeToLive != nil)

@@ -27,7 +27,7 @@ final class FollowDisplay: Sendable {
     }
 
     /// How long "in sync" stays at least, unless a difference is found, so that a person can read it.
-    private static let holdTime = Duration.seconds(1)
+    private static let displayTimeMin = Duration.seconds(1)
     /// How long it stays at most while a round is in progress.
     private static let staleTime = Duration.seconds(2)
 
@@ -68,8 +68,8 @@ final class FollowDisplay: Sendable {
     }
 
     private func render(_ state: inout State) {
-        let isHeld = state.inSyncShownAt.map { .now - $0 < Self.holdTime } ?? false
-        if state.finding == .unconfirmed, state.showsInSync, isHeld { return }
+        let isRecentlyShown = state.inSyncShownAt.map { .now - $0 < Self.displayTimeMin } ?? false
+        if state.finding == .unconfirmed, state.showsInSync, isRecentlyShown { return }
         let age = ContinuousClock.now - state.copiedUpTo
         let copied = "\(countText(state.copiedCount, "key")) copied"
         let text =
@@ -80,7 +80,7 @@ final class FollowDisplay: Sendable {
             case .blocked(let reason): reason
             }
         let isInSync = state.finding == .inSync
-        let isUrgent = isInSync ? !state.showsInSync && !isHeld : state.showsInSync
+        let isUrgent = isInSync ? !state.showsInSync && !isRecentlyShown : state.showsInSync
         self.meter.show(isUrgent: isUrgent) { _ in
             state.showsInSync = isInSync
             if isInSync { state.inSyncShownAt = .now }

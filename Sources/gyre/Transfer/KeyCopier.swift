@@ -203,10 +203,10 @@ final class KeyCopier {
         func judge(_ place: Int, _ found: RedisDatabases.Found) {
             let (item, now) = (items[place], found.time)
             let wanted = Fingerprint(item.value, expiry: item.expiry, at: now)
-            let held = Fingerprint(found.value, expiry: found.expiry, at: now)
-            switch rule.verdict(source: wanted, cluster: held, copied: item.copied, isOwn: found.isOwn, at: now) {
+            let stored = Fingerprint(found.value, expiry: found.expiry, at: now)
+            switch rule.verdict(source: wanted, cluster: stored, copied: item.copied, isOwn: found.isOwn, at: now) {
             case .equal:
-                items[place].copied = held ?? wanted
+                items[place].copied = stored ?? wanted
                 items[place].outcome = wanted != nil ? .equal : item.value != nil ? .expired : nil
             case .outdated:
                 items[place].outcome = wanted == nil ? .deleted : .written

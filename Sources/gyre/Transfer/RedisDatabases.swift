@@ -28,7 +28,7 @@ final class RedisDatabases: Sendable {
     }
 
     /// How long a request may take, and how long the cluster may fail in a way that passes.
-    private static let patience = Duration.seconds(30)
+    private static let requestTimeout = Duration.seconds(30)
 
     let client: GyreClient
     private let strictKeys: StrictKeys
@@ -43,10 +43,11 @@ final class RedisDatabases: Sendable {
         // A cluster that does not answer at all is not waited for.
         _ = try await client.call(.admin(.status))
         guard
-            case .moment(let moment) = try await Self.patiently({ try await client.call(.admin(.moment(after: nil))) })
+            case .moment(let moment) = try await Self.withRetries({ try await client.call(.admin(.moment(after: nil))) }
+            )
         else { throw GyreError(Failure.unexpectedResponse) }
         (self.client, self.date) = (client, moment.date)
-        self.strictKeys = StrictKeys(client, timeout: Self.patience)
+        self.strictKeys = StrictKeys(client, timeout: Self.requestTimeout)
     }
 
     /// The cluster's time, in milliseconds since 1970, or this machine's if that is earlier: one clock that is ahead makes no key look expired.
@@ -67,7 +68,7 @@ final class RedisDatabases: Sendable {
     func checkBucket(of database: Int) async throws {
         let name = String(buffer: Database.buckets[database])
         guard
-            try await Self.patiently({ try await self.client.bucket(name, timeout: Self.patience) }).conflicts
+            try await Self.withRetries({ try await self.client.bucket(name, timeout: Self.requestTimeout) }).conflicts
                 != .siblings
         else {
             throw CommandFailure(
@@ -95,8 +96,8 @@ final class RedisDatabases: Sendable {
     func list(bucket: String, _ body: ([ByteBuffer]) async throws -> Bool) async throws {
         var cursor: String?
         repeat {
-            let page = try await Self.patiently {
-                try await self.client.keys(bucket: bucket, cursor: cursor, timeout: Self.patience)
+            let page = try await Self.withRetries {
+                try await self.client.keys(bucket: bucket, cursor: cursor, timeout: Self.requestTimeout)
             }
             guard try await body(page.names) else { return }
             cursor = page.cursor
@@ -115,7 +116,7 @@ final class RedisDatabases: Sendable {
             try body(place, found)
         }
         for place in long {
-            let key = try await Self.patiently {
+            let key = try await Self.withRetries {
                 try await self.client.whole(names[place], at: WallTime(milliseconds: self.now))
             }
             try body(place, self.found(key))
@@ -133,7 +134,7 @@ final class RedisDatabases: Sendable {
     }
 
     private func readJournal(_ name: ObjectName) async throws -> ClientResponse {
-        let response = try await Self.patiently { try await self.client.stored(name) }
+        let response = try await Self.withRetries { try await self.client.stored(name) }
         guard case .found(let record) = response, let siblings = try? Siblings(encoded: record) else { return response }
         guard siblings.versions.segments.isEmpty else { return .failed(.longList) }
         return .found(record: siblings.withoutJournals().encoded)
@@ -164,7 +165,7 @@ final class RedisDatabases: Sendable {
 
     /// How to write a key that has been compared.
     func mode(for name: ObjectName, wasAbsent: Bool, overwrites: Bool) async throws -> LoadMode {
-        let isStrict = try await Self.patiently { try await self.strictKeys.contains(name) }
+        let isStrict = try await Self.withRetries { try await self.strictKeys.contains(name) }
         return LoadMode(isStrict: isStrict, wasAbsent: wasAbsent, overwrites: overwrites)
     }
 
@@ -227,9 +228,10 @@ final class RedisDatabases: Sendable {
     /// Sends all, and again those that fail while a node is away or busy. Errors that concern one key are returned, and others thrown.
     func results(of requests: [ClientRequest]) async throws -> [Result<ClientResponse, GyreError>] {
         var settled = [Result<ClientResponse, GyreError>?](repeating: nil, count: requests.count)
-        try await Self.patiently {
+        try await Self.withRetries {
             let open = settled.indices.filter { settled[$0] == nil }
-            let results = await self.client.call(all: open.map { requests[$0] }, timeout: Self.patience).map { result in
+            let results = await self.client.call(all: open.map { requests[$0] }, timeout: Self.requestTimeout).map {
+                result in
                 result.flatMapError { $0.isLongList ? .success(.failed(.longList)) : result }
             }
             var clusterError: GyreError?
@@ -248,11 +250,13 @@ final class RedisDatabases: Sendable {
         return settled.compactMap(\.self)
     }
 
-    private static func patiently<Value>(_ body: () async throws -> Value) async throws -> Value {
+    private static func withRetries<Value>(_ body: () async throws -> Value) async throws -> Value {
         var pause = Duration.milliseconds(20)
         while true {
             do { return try await body() } catch let error as GyreError {
-                guard [.quorumMissed, .unreachable].contains(error.exitCode), pause < Self.patience else { throw error }
+                guard [.quorumMissed, .unreachable].contains(error.exitCode), pause < Self.requestTimeout else {
+                    throw error
+                }
                 try await Task.sleep(for: pause)
                 pause *= 2
             }

@@ -75,14 +75,14 @@ final class Replica: Sendable {
         let header = try await connection.line()
         if header.hasPrefix("$EOF:") {
             // It ends with a mark, behind which the server sends nothing until it is acknowledged.
-            var (mark, held) = (ByteBuffer(), ByteBuffer())
+            var (mark, buffered) = (ByteBuffer(), ByteBuffer())
             mark.writeSubstring(header.dropFirst(5))
-            while held != mark {
-                held.writeImmutableBuffer(try await connection.bytes())
-                if let piece = held.readSlice(length: max(0, held.readableBytes - mark.readableBytes)) {
+            while buffered != mark {
+                buffered.writeImmutableBuffer(try await connection.bytes())
+                if let piece = buffered.readSlice(length: max(0, buffered.readableBytes - mark.readableBytes)) {
                     try save(piece)
                 }
-                held.discardReadBytes()
+                buffered.discardReadBytes()
             }
         } else {
             guard header.first == "$", var left = Int(header.dropFirst()) else {

@@ -212,9 +212,9 @@ final class SourceServer: KeySource {
         let commands = keys.flatMap { key in names.enumerated().map { $0 < 2 ? [$1, key.key] : [$1] } }
         guard let replies = try await self.ask(commands, in: database) else { return [] }
         return keys.enumerated().map { place, key in
-            let own = Array(replies[(place * names.count)...].prefix(names.count))
+            let keyReplies = Array(replies[(place * names.count)...].prefix(names.count))
             do {
-                return try self.entry(key, replies: own, to: names)
+                return try self.entry(key, replies: keyReplies, to: names)
             } catch {
                 return SourceEntry(key, unreadable: "\(error)")
             }
