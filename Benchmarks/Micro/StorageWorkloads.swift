@@ -63,8 +63,8 @@ private func lookups(_ label: String, _ filter: FilterChoice, missing: Bool) -> 
             var hash = ResultHash()
             for _ in 0..<operations {
                 let index = Int(random.below(UInt64(storedKeys))) + (missing ? storedKeys : 0)
-                switch try store.engine.held(RecordPlace(try name(index)), scratch: &scratch) {
-                case .held(let record): hash.record(record.digest.rawValue)
+                switch try store.engine.storedRecord(RecordPlace(try name(index)), scratch: &scratch) {
+                case .present(let record): hash.record(record.digest.rawValue)
                 case .absent, .corrupt: hash.record(0)
                 }
             }
@@ -96,8 +96,8 @@ let storageWorkloads: [Workload] = [
             return UInt64(done)
         }
     },
-    lookups("own", .own(bitsPerKey: 10), missing: false),
-    lookups("own", .own(bitsPerKey: 10), missing: true),
+    lookups("own", .custom(bitsPerKey: 10), missing: false),
+    lookups("own", .custom(bitsPerKey: 10), missing: true),
     lookups("leveldb", .builtIn(bitsPerKey: 10), missing: true),
     lookups("off", .off, missing: true),
 ]

@@ -90,8 +90,8 @@ package protocol Connection: AnyObject {
     func write(_ reply: Reply, _ version: ProtocolVersion)
     /// Sends `-OVERLOADED` so many times.
     func writeOverloaded(times: Int)
-    /// Whether a subscriber may get a message behind `heldBytes` of others. If not, the connection is closed.
-    func admits(_ message: Reply, behind heldBytes: Int) -> Bool
+    /// Whether a subscriber may get a message behind `bufferedBytes` of others. If not, the connection is closed.
+    func admits(_ message: Reply, behind bufferedBytes: Int) -> Bool
     /// Something has changed that may let further commands be read, or the connection end.
     func wake()
     /// Reads no more, and closes when all replies are sent.

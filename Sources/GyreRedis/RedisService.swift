@@ -259,7 +259,9 @@ package final class RedisService {
 
     /// Hands a message to the subscribers of all regions. Each makes its own keyspace notifications, when it has the change.
     func publish(_ message: ByteBuffer, on channel: ByteBuffer) {
-        if self.host.isLinked, !Notifications.isOwn(channel) { self.host.sendToRegions(message, on: channel) }
+        if self.host.isLinked, !Notifications.isNotificationChannel(channel) {
+            self.host.sendToRegions(message, on: channel)
+        }
         self.publishInRegion(message, on: channel)
     }
 

@@ -25,10 +25,10 @@ extension NodeShell {
         self.loop.preconditionInEventLoop()
         guard self.stop == nil else { return }
         self.clock = self.clock.synchronized()
-        let patience = self.limits.drainTimeout / 2
+        let drainDelay = self.limits.drainTimeout / 2
         self.stop = StopState(
             deadline: self.now.instant.advanced(by: self.limits.drainTimeout),
-            drainAt: self.now.instant.advanced(by: patience))
+            drainAt: self.now.instant.advanced(by: drainDelay))
         self.log.info("stopping", metadata: ["in_flight": "\(self.inFlight)"])
         self.finishRedisClients()
         self.continueStop()
@@ -63,7 +63,7 @@ extension NodeShell {
     }
 
     /// How much longer a stop waits for transactions and scripts that it would leave half written.
-    private static let writesPatience = TimeSpan.seconds(8)
+    private static let writesTimeout = TimeSpan.seconds(8)
 
     private var isAwaitedByRedisClients: Bool {
         self.connections.all.contains {
@@ -76,7 +76,7 @@ extension NodeShell {
         let now = self.now.instant
         guard stop.isDraining else {
             if self.isAwaitedByRedisClients, now < stop.drainAt { return }
-            if self.redis.isAmidWrites, now < stop.drainAt.advanced(by: Self.writesPatience) {
+            if self.redis.isAmidWrites, now < stop.drainAt.advanced(by: Self.writesTimeout) {
                 self.stop?.deadline = max(stop.deadline, now.advanced(by: self.limits.drainTimeout / 2))
                 return
             }

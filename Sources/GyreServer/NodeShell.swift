@@ -73,7 +73,7 @@ final class NodeShell {
     /// The connections of peers that were open when this node took its cluster ID. Their welcome did not carry that ID.
     var connectionsBeforeID: Set<UInt64> = []
     /// Markers that came while an older connection of their peer was still open: the last of each peer.
-    var markersHeld: [(node: NodeID, message: PeerMessage)] = []
+    var delayedMarkers: [(node: NodeID, message: PeerMessage)] = []
     /// What all clients' requests take of the memory.
     let requests: Account
     /// What clients make the node keep, requests and answers together.
@@ -362,7 +362,7 @@ final class NodeShell {
             loopDelay: self.longestDelay)
         sample.health = self.node.health
         sample.slowPeers = self.node.slowPeers.count
-        sample.keptBytes = self.memory.held
+        sample.keptBytes = self.memory.used
         sample.keptBytesMax = self.memory.most
         sample.storage = self.storageFigures?()
         sample.spans = self.tracer?.figures

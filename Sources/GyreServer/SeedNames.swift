@@ -64,9 +64,9 @@ extension ServerOptions {
         var hostname = [CChar](repeating: 0, count: 256)
         gethostname(&hostname, hostname.count - 1)
         let machine = String(decoding: hostname.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-        let ownNames = ["localhost", self.name, machine, self.listen.host, self.advertise?.host ?? ""]
+        let localNames = ["localhost", self.name, machine, self.listen.host, self.advertise?.host ?? ""]
         let host = seed.host.lowercased()
-        return !ownNames.map { $0.lowercased() }.contains {
+        return !localNames.map { $0.lowercased() }.contains {
             host == $0 || host.hasPrefix($0 + ".") || $0.hasPrefix(host + ".")
         }
     }

@@ -121,7 +121,7 @@ extension SimWorld {
             guard let first = owners.first else { throw Violation("INV 8", "\(name) has no owner") }
             let siblings = self.nodes[first].disk.siblings(name)
             try self.oracle.checkFinal(siblings, of: name)
-            if let bytes = self.nodes[first].disk.held(name) { self.hash.record(bytes) }
+            if let bytes = self.nodes[first].disk.storedBody(name) { self.hash.record(bytes) }
         }
     }
 
@@ -134,7 +134,7 @@ extension SimWorld {
         if self.isAgreed { return }
         let rings = self.nodes.map { machine in
             "\(machine.index) \(machine.role): "
-                + (machine.life.map {
+                + (machine.incarnation.map {
                     "\(hexadecimal($0.node.ring.hash)) \($0.node.membership.me.state) version \($0.node.ringState.version)"
                         + " of \($0.node.ringState.base.count) next \($0.node.ringState.next?.count ?? 0)"
                         + " marks \($0.node.ringState.marks.map(\.stage.rawValue)) labels \($0.node.membership.me.labels.map(\.name))"
@@ -142,7 +142,7 @@ extension SimWorld {
                 } ?? "down")
         }
         throw Violation(
-            "INV 8", "the nodes do not agree on the ring \(when): \(rings), requested changes \(self.wishes)")
+            "INV 8", "the nodes do not agree on the ring \(when): \(rings), requested changes \(self.operatorRequests)")
     }
 
     /// INV 33: a cluster whose nodes all read IDs has exactly one, within bounded time. After an upgrade that takes a ring change.
@@ -150,7 +150,7 @@ extension SimWorld {
         guard self.members.allSatisfy({ $0.format >= .clusterIdentity }) else { return }
         let hasOneID = {
             guard let id = self.witness?.clusterID else { return false }
-            return self.members.allSatisfy { $0.clusterID == id && $0.life?.node.ringState.clusterID == id }
+            return self.members.allSatisfy { $0.clusterID == id && $0.incarnation?.node.ringState.clusterID == id }
         }
         try self.poll(until: self.queue.now.advanced(by: Simulation.agreementMost), isDone: hasOneID)
         guard hasOneID() else {
@@ -182,19 +182,20 @@ extension SimWorld {
     }
 
     var isAgreed: Bool {
-        guard self.wishes.isEmpty, let hash = self.witness?.life?.node.ring.hash else { return false }
+        guard self.operatorRequests.isEmpty, let hash = self.witness?.incarnation?.node.ring.hash else { return false }
         let members = self.members
         return members.allSatisfy { machine in
-            guard let life = machine.life else { return false }
-            return life.node.isServing && life.node.ring.members.count == members.count
-                && life.node.ring.hash == hash && life.node.ringState.version > 0 && life.node.ringState.next == nil
-                && life.node.membership.members.count { $0.state.ownsRanges } == members.count
+            guard let incarnation = machine.incarnation else { return false }
+            return incarnation.node.isServing && incarnation.node.ring.members.count == members.count
+                && incarnation.node.ring.hash == hash && incarnation.node.ringState.version > 0
+                && incarnation.node.ringState.next == nil
+                && incarnation.node.membership.members.count { $0.state.ownsRanges } == members.count
                 && members.allSatisfy { other in
                     other.index == machine.index
-                        || life.node.membership.isAlive(other.id)
+                        || incarnation.node.membership.isAlive(other.id)
                             && self.connections.isWhole(machine.index, other.index)
                 }
-        } && members.allSatisfy { $0.life?.node.isRingSettled ?? false }
+        } && members.allSatisfy { $0.incarnation?.node.isRingSettled ?? false }
     }
 
     /// Reads every key from all its replicas through each of the `finalReaders`, which lets read repair run there.
@@ -219,7 +220,7 @@ extension SimWorld {
     /// The owners of an object in both rings, as a node sees them while they change.
     func allOwners(of name: ObjectName, at index: Int) -> [Int] {
         var owners = self.owners(of: name, at: index)
-        guard let other = self.nodes[index].life?.node.otherRing else { return owners }
+        guard let other = self.nodes[index].incarnation?.node.otherRing else { return owners }
         for node in other.owners(of: other.partition(of: name.token)) {
             if let place = self.indexByID[node], !owners.contains(place) {
                 owners.append(place)
@@ -231,7 +232,7 @@ extension SimWorld {
     /// The owners of an object as one node sees them; without one, as all do once they agree.
     func owners(of name: ObjectName, at index: Int? = nil) -> [Int] {
         let machine = index.map { self.nodes[$0] } ?? self.witness
-        guard let ring = machine?.life?.node.ring, !ring.members.isEmpty else { return [] }
+        guard let ring = machine?.incarnation?.node.ring, !ring.members.isEmpty else { return [] }
         return ring.owners(of: ring.partition(of: name.token)).compactMap { self.indexByID[$0] }
     }
 
@@ -240,12 +241,12 @@ extension SimWorld {
         for name in self.workload.names + self.redisNames {
             let owners = self.owners(of: name)
             guard let first = owners.first else { continue }
-            for machine in self.members where !owners.contains(machine.index) && machine.disk.held(name) != nil {
+            for machine in self.members where !owners.contains(machine.index) && machine.disk.storedBody(name) != nil {
                 return Violation(
                     "INV 9", "node \(machine.index) stores \(String(buffer: name.key)) but does not own it")
             }
-            let expected = self.nodes[first].disk.held(name)
-            for owner in owners.dropFirst() where self.nodes[owner].disk.held(name) != expected {
+            let expected = self.nodes[first].disk.storedBody(name)
+            for owner in owners.dropFirst() where self.nodes[owner].disk.storedBody(name) != expected {
                 let a = self.nodes[first].disk.siblings(name)
                 let b = self.nodes[owner].disk.siblings(name)
                 return Violation(
@@ -265,7 +266,7 @@ extension SimWorld {
         guard Set(owners).count == min(self.replicas, self.members.count) else {
             throw Violation("INV 8", "\(String(buffer: name.key)) has the wrong number of owners: \(owners)")
         }
-        for machine in self.members where !owners.contains(machine.index) && machine.disk.held(name) != nil {
+        for machine in self.members where !owners.contains(machine.index) && machine.disk.storedBody(name) != nil {
             throw Violation("INV 9", "node \(machine.index) stores \(String(buffer: name.key)) but does not own it")
         }
     }

@@ -21,7 +21,7 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
 
     /// The descriptor is the channel's while that is active: it closes the one and says the other before it calls anybody.
     private var socket: (channel: any Channel, descriptor: NIOBSDSocket.Handle)?
-    private var held: ByteBuffer?
+    private var buffered: ByteBuffer?
     /// Whether the channel may have bytes, which nothing must overtake.
     private var isBehind = false
 
@@ -34,16 +34,16 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
         }
     }
 
-    package func handlerRemoved(context: ChannelHandlerContext) { (self.socket, self.held) = (nil, nil) }
+    package func handlerRemoved(context: ChannelHandlerContext) { (self.socket, self.buffered) = (nil, nil) }
 
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        if let earlier = self.held.take() {
+        if let earlier = self.buffered.take() {
             self.isBehind = true
             context.write(NIOAny(earlier), promise: nil)
         } else if !self.isBehind, case .none = promise {
             let bytes = Self.unwrapOutboundIn(data)
             if bytes.readableBytes <= Self.bytesMost {
-                self.held = bytes
+                self.buffered = bytes
                 return
             }
         }
@@ -51,7 +51,7 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
         context.write(data, promise: promise)
     }
 
-    package var isDrained: Bool { if case .none = self.held { !self.isBehind } else { false } }
+    package var isDrained: Bool { if case .none = self.buffered { !self.isBehind } else { false } }
 
     package func send(_ bytes: UnsafeRawBufferPointer) -> Int {
         guard self.isDrained, let (channel, descriptor) = self.socket, channel.isActive
@@ -60,7 +60,7 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
     }
 
     package func flush(context: ChannelHandlerContext) {
-        if var bytes = self.held.take() {
+        if var bytes = self.buffered.take() {
             if bytes.leave(through: self) { return }
             self.isBehind = true
             context.write(NIOAny(bytes), promise: nil)

@@ -37,29 +37,29 @@ extension RecordChange.Effect {
 extension RecordRules {
     /// Merges a received record, unless `check` forbids it.
     package static func merge(
-        _ held: HeldRecord, _ incoming: ByteBuffer, name: ObjectName, check: BallotCheck?
+        _ stored: StoredRecord, _ incoming: ByteBuffer, name: ObjectName, check: BallotCheck?
     ) -> RecordDecision {
-        if let check, let refusal = self.refusal(of: incoming, over: held, check) {
+        if let check, let refusal = self.refusal(of: incoming, over: stored, check) {
             return RecordDecision(.refused(refusal))
         }
-        return self.merge(held, incoming, name: name, heals: false)
+        return self.merge(stored, incoming, name: name, heals: false)
     }
 
-    private static func refusal(of incoming: ByteBuffer, over held: HeldRecord, _ check: BallotCheck)
+    private static func refusal(of incoming: ByteBuffer, over stored: StoredRecord, _ check: BallotCheck)
         -> StorageRefusal?
     {
-        guard case .held(let record) = held else {
-            if case .corrupt = held { return .corrupt }
+        guard case .present(let record) = stored else {
+            if case .corrupt = stored { return .corrupt }
             return check.isBelowPromise ? .promised : nil
         }
-        let stored = Siblings.ballot(of: check.cluster, in: record.body)
+        let storedBallot = Siblings.ballot(of: check.cluster, in: record.body)
         let offered = Siblings.ballot(of: check.cluster, in: incoming)
-        if check.isProposal, stored > offered {
+        if check.isProposal, storedBallot > offered {
             guard let context = try? Siblings.context(of: record.body) else { return .corrupt }
             guard let versions = self.decoded(incoming)?.versions else { return .malformed }
             return .superseded(wasSeen: versions.contains { context.covers($0.dot) })
         }
-        return check.isBelowPromise && (check.isProposal || offered > stored) ? .promised : nil
+        return check.isBelowPromise && (check.isProposal || offered > storedBallot) ? .promised : nil
     }
 
     /// Whether the coordinator may write under this ballot. A plain `SET` has read nothing and can be dropped, so it
@@ -70,13 +70,13 @@ extension RecordRules {
     }
 
     /// The result of a proposal that adds no version: the record stays as it is, under the new ballot.
-    static func unchanged(_ siblings: Siblings, under proposal: WriteProposal, _ held: HeldRecord, name: ObjectName)
+    static func unchanged(_ siblings: Siblings, under proposal: WriteProposal, _ stored: StoredRecord, name: ObjectName)
         -> RecordDecision
     {
         var siblings = siblings
         siblings.propose(proposal.ballot, of: proposal.cluster)
         let record = self.record(of: siblings, name: name)
-        let change = RecordChange(held, after: record)
+        let change = RecordChange(stored, after: record)
         return RecordDecision(
             .updated(record.body, record.digest, context: siblings.contextAfterDelete(), change: change), write: record)
     }

@@ -25,7 +25,7 @@ package struct Footprint: Hashable, Sendable {
 
     /// That of a record. The usual one, short and without an expiry, is not looked into.
     package init(_ record: ObjectRecord) {
-        guard record.lives else { return }
+        guard record.isLive else { return }
         self.bytes = UInt32(clamping: record.body.readableBytes)
         if record.hasExpiry || self.bytes >= Self.largeBytes || Siblings.isJournal(record.body) { self.read(record) }
     }

@@ -81,9 +81,9 @@ package struct RecordPlace: Hashable, Sendable {
             + self.name.key.readableBytes
     }
 
-    /// The bytes of key and value when `held` stands here; zero for nothing and for what cannot be read.
-    package func bytes(_ held: HeldRecord) -> Int {
-        guard case .held(let record) = held else { return 0 }
+    /// The bytes of key and value when `stored` stands here; zero for nothing and for what cannot be read.
+    package func bytes(_ stored: StoredRecord) -> Int {
+        guard case .present(let record) = stored else { return 0 }
         return self.bytes + RecordFormat.headBytes + record.body.readableBytes
     }
 }

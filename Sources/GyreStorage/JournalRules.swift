@@ -7,16 +7,16 @@ package import NIOCore
 extension RecordRules {
     /// The journal with a put as its next entry; nil unless it is all that is held, and just as its writer has read it.
     static func append(_ put: Version, at mark: JournalMark, to siblings: Siblings, _ seen: Seen) -> Version? {
-        guard siblings.versions.count == 1, let held = siblings.versions.first, held.journal == mark,
-            seen.covers(held.dot), held.collectionKind == put.collectionKind
+        guard siblings.versions.count == 1, let stored = siblings.versions.first, stored.journal == mark,
+            seen.covers(stored.dot), stored.collectionKind == put.collectionKind
         else { return nil }
-        return put.entry(after: mark)?.joined(behind: held)
+        return put.entry(after: mark)?.joined(behind: stored)
     }
 
     /// Merges where one of the two sides is a tail; nil where none is.
-    static func mergeTails(_ held: HeldRecord, _ theirs: Siblings, name: ObjectName) -> RecordDecision? {
+    static func mergeTails(_ stored: StoredRecord, _ theirs: Siblings, name: ObjectName) -> RecordDecision? {
         guard theirs.hasJournal else { return nil }
-        guard case .held(let record) = held, var mine = self.decoded(record.body) else {
+        guard case .present(let record) = stored, var mine = self.decoded(record.body) else {
             return theirs.hasTail ? RecordDecision(.refused(.behind(.start))) : nil
         }
         guard theirs.hasTail || mine.hasTail else { return nil }
@@ -46,7 +46,7 @@ extension RecordRules {
         let result = mine.merge(theirs.with(versions: versions))
         guard result.changed else { return RecordDecision(.merged(record.digest, clash: result.clashed, change: nil)) }
         let merged = self.record(of: mine, name: name)
-        let change = RecordChange(held, after: merged, effect: .init(from: old, to: mine))
+        let change = RecordChange(stored, after: merged, effect: .init(from: old, to: mine))
         return RecordDecision(.merged(merged.digest, clash: result.clashed, change: change), write: merged)
     }
 }

@@ -16,8 +16,8 @@ extension RecordRules {
     }
 
     /// Refuses a put that may be delegated, and would add an entry to a long context.
-    static func refusal(toExtend held: HeldRecord, by update: Update) -> StorageRefusal? {
-        guard case .held(let record) = held, let context = self.longContext(of: record.body),
+    static func refusal(toExtend stored: StoredRecord, by update: Update) -> StorageRefusal? {
+        guard case .present(let record) = stored, let context = self.longContext(of: record.body),
             case .put(let version, _, _, _, _, _, _, _, _, mayDelegate: true) = update,
             context.counter(of: version.dot.node) == 0
         else { return nil }

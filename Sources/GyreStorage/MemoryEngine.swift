@@ -179,20 +179,20 @@ package struct MemoryEngine: Sendable {
     // MARK: - For checkers
 
     /// The durable objects with a sound record or without one, sorted by storage key.
-    package var records: [(name: ObjectName, held: HeldRecord)] {
-        self.places(of: nil).map { ($0.name, self.held($0)) }
+    package var records: [(name: ObjectName, stored: StoredRecord)] {
+        self.places(of: nil).map { ($0.name, self.storedRecord($0)) }
     }
 
     /// The durable hints for `target`, sorted by storage key.
-    package func hints(for target: NodeID) -> [(name: ObjectName, held: HeldRecord)] {
-        self.places(of: target).map { ($0.name, self.held($0)) }
+    package func hints(for target: NodeID) -> [(name: ObjectName, stored: StoredRecord)] {
+        self.places(of: target).map { ($0.name, self.storedRecord($0)) }
     }
 
     /// What is kept for other nodes and durable, sorted by node.
     package var hintBacklogs: [HintBacklog] { self.totals.hints.backlogs }
 
     /// What is durable under `name`.
-    package func held(_ name: ObjectName) -> HeldRecord { self.held(RecordPlace(name)) }
+    package func storedRecord(_ name: ObjectName) -> StoredRecord { self.storedRecord(RecordPlace(name)) }
 
     /// How many objects are durable, tombstones included.
     package var objectCount: Int { self.durable.keys.count { $0.target == nil } }
@@ -217,7 +217,7 @@ package struct MemoryEngine: Sendable {
     }
 
     /// What is durable at `place`.
-    package func held(_ place: RecordPlace) -> HeldRecord {
+    package func storedRecord(_ place: RecordPlace) -> StoredRecord {
         guard let value = self.durable[place] else { return .absent }
         return RecordFormat.read(value, name: place.name)
     }
@@ -326,10 +326,10 @@ package struct MemoryEngine: Sendable {
                 RecordRules.update($0, update, name: name)
             }
         case .list(let target, let after, let countMax, let bytesMax):
-            let held = self.places(of: target)
+            let stored = self.places(of: target)
                 .filter { place in after.map { $0 < place.name } ?? true }
-                .map { ($0.name, self.held($0)) }
-            return .listed(ObjectPage(held, countMax, bytesMax, .records))
+                .map { ($0.name, self.storedRecord($0)) }
+            return .listed(ObjectPage(stored, countMax, bytesMax, .records))
         case .drop(let target, let name, let digest):
             let place = RecordPlace(name, hintFor: target)
             let current = self.current(place)
@@ -358,9 +358,9 @@ package struct MemoryEngine: Sendable {
     }
 
     private mutating func read(_ place: RecordPlace, _ depth: ReadDepth) -> StorageOutcome {
-        let held = self.held(place)
-        if case .corrupt = held { self.figures.corruptRecords += 1 }
-        return RecordRules.read(held, depth: depth)
+        let stored = self.storedRecord(place)
+        if case .corrupt = stored { self.figures.corruptRecords += 1 }
+        return RecordRules.read(stored, depth: depth)
     }
 
     /// Objects of a range; an ordered listing sees what is staged, as it sees all writes before it.
@@ -377,49 +377,51 @@ package struct MemoryEngine: Sendable {
             range.runs.contains { $0.contains(place.name.token) }
                 && range.after.map { $0 < place.name } ?? true
         }
-        let held = wanted.map { place -> (ObjectName, HeldRecord) in
-            guard range.isOrdered, let record = self.overlay[place] else { return (place.name, self.held(place)) }
-            return (place.name, record.map(HeldRecord.held) ?? .absent)
+        let stored = wanted.map { place -> (ObjectName, StoredRecord) in
+            guard range.isOrdered, let record = self.overlay[place] else {
+                return (place.name, self.storedRecord(place))
+            }
+            return (place.name, record.map(StoredRecord.present) ?? .absent)
         }
-        return ObjectPage(held, range.countMax, range.bytesMax, range.shape, overBefore: range.overBefore)
+        return ObjectPage(stored, range.countMax, range.bytesMax, range.shape, overBefore: range.overBefore)
     }
 
     /// Looks through everything, where a disk has an index. Sees what is staged: its replies are given after the sync.
     private func endings(_ range: EndingRange) -> ObjectPage {
-        var found: [(ending: Ending, name: ObjectName, held: HeldRecord)] = []
+        var found: [(ending: Ending, name: ObjectName, stored: StoredRecord)] = []
         var behind: [(ending: Ending, name: ObjectName)] = []
-        func look(_ name: ObjectName, _ held: HeldRecord) {
-            guard case .held(let record) = held,
+        func look(_ name: ObjectName, _ stored: StoredRecord) {
+            guard case .present(let record) = stored,
                 let ending = range.isOfTombstones && Siblings.hideNumbers(record.body) ? .deleted : Ending(of: record)
             else { return }
-            if range.contains(name, ending) { return found.append((ending, name, held)) }
+            if range.contains(name, ending) { return found.append((ending, name, stored)) }
             if case .passed(let place, _, _) = range, place.isReached(by: name, ending) {
                 behind.append((ending, name))
             }
         }
         for place in self.durable.keys where place.target == nil && self.overlay[place] == nil {
-            look(place.name, self.held(place))
+            look(place.name, self.storedRecord(place))
         }
         for (place, record) in self.overlay where place.target == nil {
-            if let record { look(place.name, .held(record)) }
+            if let record { look(place.name, .present(record)) }
         }
         found.sort { ($0.ending, $0.name) < ($1.ending, $1.name) }
-        var page = ObjectPage(found.map { ($0.name, $0.held) }, range.countMax, .max, range.shape)
+        var page = ObjectPage(found.map { ($0.name, $0.stored) }, range.countMax, .max, range.shape)
         page.nextEnding = behind.min { $0 < $1 }.map { EndingPlace($0.ending, $0.name) }
         if let next = page.next { page.nextEnding = EndingPlace(found[page.entries.count].ending, next) }
         return page
     }
 
-    private mutating func current(_ place: RecordPlace) -> HeldRecord {
-        if let record = self.overlay[place] { return record.map(HeldRecord.held) ?? .absent }
-        let held = self.held(place)
-        if case .corrupt = held { self.figures.corruptRecords += 1 }
-        return held
+    private mutating func current(_ place: RecordPlace) -> StoredRecord {
+        if let record = self.overlay[place] { return record.map(StoredRecord.present) ?? .absent }
+        let stored = self.storedRecord(place)
+        if case .corrupt = stored { self.figures.corruptRecords += 1 }
+        return stored
     }
 
     private mutating func change(
         _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0), _ changes: inout Batch,
-        _ decide: (HeldRecord) -> RecordDecision
+        _ decide: (StoredRecord) -> RecordDecision
     ) -> StorageOutcome {
         let current = self.current(place)
         let decision = decide(current)
@@ -446,10 +448,10 @@ package struct MemoryEngine: Sendable {
     }
 
     /// What the hint at `place` counts for in the backlog; nil when there is none.
-    private func bytes(of place: RecordPlace, _ held: HeldRecord) -> Int? {
-        switch held {
+    private func bytes(of place: RecordPlace, _ stored: StoredRecord) -> Int? {
+        switch stored {
         case .absent: nil
-        case .held: place.bytes(held)
+        case .present: place.bytes(stored)
         case .corrupt: place.bytes + (self.durable[place]?.readableBytes ?? 0)
         }
     }

@@ -24,7 +24,7 @@ struct MemoryView: Sendable {
         }
     }
 
-    private func held(_ place: RecordPlace) -> HeldRecord {
+    private func storedRecord(_ place: RecordPlace) -> StoredRecord {
         self.records[place].map { RecordFormat.read($0, name: place.name) } ?? .absent
     }
 
@@ -36,7 +36,7 @@ struct MemoryView: Sendable {
                 page.isComplete = false
                 break
             }
-            page.addListed(place.name, self.held(place), wantsRecord: range.wantsRecords)
+            page.addListed(place.name, self.storedRecord(place), wantsRecord: range.wantsRecords)
         }
         return page
     }
@@ -44,7 +44,7 @@ struct MemoryView: Sendable {
     private func read(_ names: [ObjectName], bytesMax: Int) -> ViewPage {
         var page = ViewPage()
         for name in names where page.hasRoom(countMax: .max, bytesMax: bytesMax) {
-            page.addRead(name, self.held(RecordPlace(name)))
+            page.addRead(name, self.storedRecord(RecordPlace(name)))
         }
         page.isComplete = page.entries.count == names.count
         return page

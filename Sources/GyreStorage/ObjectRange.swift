@@ -66,13 +66,13 @@ package struct ListedObject: Sendable {
         self.lives = lives
     }
 
-    /// What a listing shows of `held`; nil when nothing is held.
-    package init?(_ name: ObjectName, _ held: HeldRecord, _ shape: ListShape, overBefore moment: WallTime? = nil) {
-        switch held {
+    /// What a listing shows of `stored`; nil when nothing is held.
+    package init?(_ name: ObjectName, _ stored: StoredRecord, _ shape: ListShape, overBefore moment: WallTime? = nil) {
+        switch stored {
         case .absent: return nil
-        case .held(let record) where moment.map(record.isOver) ?? false: return nil
+        case .present(let record) where moment.map(record.isOver) ?? false: return nil
         case .corrupt: self.init(name: name, digest: nil)
-        case .held(let record):
+        case .present(let record):
             var body = ByteBuffer()
             switch shape {
             case .digests: break
@@ -87,7 +87,7 @@ package struct ListedObject: Sendable {
             }
             self.init(
                 name: name, digest: record.digest, record: body, hasExpiry: record.hasExpiry,
-                lives: record.lives)
+                lives: record.isLive)
             if shape == .digests { self.footprint = Footprint(record) }
         }
     }
@@ -115,12 +115,12 @@ package struct ObjectPage: Sendable {
 
     /// The first of `records`, which are in storage order, up to the limits.
     package init(
-        _ records: some Sequence<(ObjectName, HeldRecord)>, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape,
+        _ records: some Sequence<(ObjectName, StoredRecord)>, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape,
         overBefore moment: WallTime? = nil
     ) {
         var bytes = 0
-        for (looked, (name, held)) in records.enumerated() {
-            guard let entry = ListedObject(name, held, shape, overBefore: moment) else {
+        for (looked, (name, stored)) in records.enumerated() {
+            guard let entry = ListedObject(name, stored, shape, overBefore: moment) else {
                 if Self.mayLook(looked, countMax) { continue }
                 self.next = name
                 return
@@ -188,14 +188,14 @@ package struct RecordChange: Hashable, Sendable {
     private let old: Footprint
     private let new: Footprint
 
-    /// The record `after` in the place of what was `held`.
-    package init(_ held: HeldRecord, after: ObjectRecord, effect: Effect = .write) {
+    /// The record `after` in the place of what was `stored`.
+    package init(_ stored: StoredRecord, after: ObjectRecord, effect: Effect = .write) {
         self.effect = effect
         var old = Footprint()
-        switch held {
+        switch stored {
         case .absent: self.before = .absent
         case .corrupt: self.before = .unreadable
-        case .held(let record):
+        case .present(let record):
             self.before = .record(record.digest)
             old = Footprint(record)
         }

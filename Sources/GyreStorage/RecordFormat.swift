@@ -33,7 +33,7 @@ package struct ObjectRecord: Sendable {
     }
 
     /// Whether it counts as a key, and not as a tombstone.
-    var lives: Bool { self.versionCount > 0 && !(self.hasExpiry && Siblings.isEnded(self.body)) }
+    var isLive: Bool { self.versionCount > 0 && !(self.hasExpiry && Siblings.isEnded(self.body)) }
 
     /// Whether its only version has expired by `moment`. Of several, none is looked at.
     func isOver(by moment: WallTime) -> Bool {
@@ -42,11 +42,11 @@ package struct ObjectRecord: Sendable {
 }
 
 /// What a lookup found.
-package enum HeldRecord: Sendable {
+package enum StoredRecord: Sendable {
     /// Nothing.
     case absent
     /// A record whose digest is right.
-    case held(ObjectRecord)
+    case present(ObjectRecord)
     /// Bytes that are not a record of that name, or that the disk cannot read.
     case corrupt
 }
@@ -75,7 +75,7 @@ package enum RecordFormat {
 
     /// Reads value bytes found under `name`; the body is a slice of them. Verifies version and digest and looks at the
     /// first bytes of the body only.
-    package static func read(_ value: ByteBuffer, name: ObjectName) -> HeldRecord {
+    package static func read(_ value: ByteBuffer, name: ObjectName) -> StoredRecord {
         var reader = ByteReader(value)
         guard (try? reader.readFixed(as: UInt8.self)) == self.version,
             let digest = try? reader.readFixed(as: UInt64.self),
@@ -91,7 +91,7 @@ package enum RecordFormat {
         let record = ObjectRecord(
             body: body, digest: RecordDigest(rawValue: digest), versionCount: summary.versionCount,
             hasExpiry: summary.hasExpiry)
-        return .held(record)
+        return .present(record)
     }
 }
 
@@ -205,23 +205,23 @@ package struct ObjectCounts: Hashable, Sendable {
     /// None of either.
     package init() {}
 
-    /// Counts `record` in place of what was `held`.
+    /// Counts `record` in place of what was `stored`.
     ///
     /// Nobody knows what a corrupt record was counted as; the one that heals it is taken to be of the same kind.
-    package mutating func replace(_ held: HeldRecord, with record: ObjectRecord) {
-        switch held {
+    package mutating func replace(_ stored: StoredRecord, with record: ObjectRecord) {
+        switch stored {
         case .corrupt: return
         case .absent: break
-        case .held(let old):
-            if old.lives { self.keys &-= 1 } else { self.tombstones &-= 1 }
+        case .present(let old):
+            if old.isLive { self.keys &-= 1 } else { self.tombstones &-= 1 }
         }
-        if record.lives { self.keys &+= 1 } else { self.tombstones &+= 1 }
+        if record.isLive { self.keys &+= 1 } else { self.tombstones &+= 1 }
     }
 
-    /// Counts what was `held` no longer; a corrupt record stays counted, as nobody knows what as.
-    package mutating func remove(_ held: HeldRecord) {
-        guard case .held(let old) = held else { return }
-        if old.lives { self.keys &-= 1 } else { self.tombstones &-= 1 }
+    /// Counts what was `stored` no longer; a corrupt record stays counted, as nobody knows what as.
+    package mutating func remove(_ stored: StoredRecord) {
+        guard case .present(let old) = stored else { return }
+        if old.isLive { self.keys &-= 1 } else { self.tombstones &-= 1 }
     }
 
     /// The body of the counts record.

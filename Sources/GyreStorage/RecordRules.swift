@@ -25,17 +25,17 @@ package struct RecordDecision: Sendable {
 /// The rules of reading, updating, merging and healing a record, shared by every engine. Pure functions.
 package enum RecordRules {
     /// What a read of `depth` answers.
-    package static func read(_ held: HeldRecord, depth: ReadDepth) -> StorageOutcome {
-        switch (held, depth) {
+    package static func read(_ stored: StoredRecord, depth: ReadDepth) -> StorageOutcome {
+        switch (stored, depth) {
         case (.absent, _): .absent
         case (.corrupt, _): .refused(.corrupt)
-        case (.held(let record), .digest), (.held(let record), .headDigest): .digest(record.digest)
-        case (.held(let record), .head):
+        case (.present(let record), .digest), (.present(let record), .headDigest): .digest(record.digest)
+        case (.present(let record), .head):
             .record(
                 Siblings.head(ofRecordBeginningWith: record.body, recordBytes: record.body.readableBytes)
                     ?? record.tail(after: .start), record.digest)
-        case (.held(let record), .record): .record(record.body, record.digest)
-        case (.held(let record), .tail(let mark)): .record(record.tail(after: mark), record.digest)
+        case (.present(let record), .record): .record(record.body, record.digest)
+        case (.present(let record), .tail(let mark)): .record(record.tail(after: mark), record.digest)
         }
     }
 
@@ -43,23 +43,25 @@ package enum RecordRules {
     ///
     /// Refused over a corrupt record, since a coordinator that forgot what it stored would name a new value with a context
     /// that is too narrow. The sibling limit binds only a put that makes matters worse.
-    package static func update(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
-        if let refusal = self.refusal(toExtend: held, by: update) { return RecordDecision(.refused(refusal)) }
+    package static func update(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
+        if let refusal = self.refusal(toExtend: stored, by: update) { return RecordDecision(.refused(refusal)) }
         guard
             case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules, _, let proposal, _) =
                 update,
-            !(isDated && byRules), case .held(let old) = held,
+            !(isDated && byRules), case .present(let old) = stored,
             let (body, context) = Siblings.replacing(old.body, by: version, seen: seen, proposal: proposal)
-        else { return self.updateDecoded(held, update, name: name) }
+        else { return self.updateDecoded(stored, update, name: name) }
         let record = ObjectRecord(
             body: body, digest: RecordDigest(of: body, name: name), versionCount: 1, hasExpiry: version.expiry != nil)
         return RecordDecision(
-            .updated(body, record.digest, context: context, change: RecordChange(held, after: record)), write: record)
+            .updated(body, record.digest, context: context, change: RecordChange(stored, after: record)), write: record)
     }
 
     /// The record that an update makes of one that was read, which is empty for none; nil where the update is refused.
     package static func updated(_ read: ByteBuffer, _ update: Update, name: ObjectName) -> ByteBuffer? {
-        guard case .updated(let record, _, _, _) = self.update(self.held(read, name), update, name: name).outcome else {
+        guard
+            case .updated(let record, _, _, _) = self.update(self.storedRecord(read, name), update, name: name).outcome
+        else {
             return nil
         }
         return record
@@ -67,7 +69,7 @@ package enum RecordRules {
 
     /// Whether a replica that has shown `read` can merge `record`, which may be a tail.
     package static func fits(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> Bool {
-        if case .merged = self.merge(self.held(read, name), record, name: name, heals: false).outcome {
+        if case .merged = self.merge(self.storedRecord(read, name), record, name: name, heals: false).outcome {
             true
         } else {
             false
@@ -76,23 +78,23 @@ package enum RecordRules {
 
     /// The record that a replica which has `read` stores when it merges `record`; nil if it refuses the merge.
     package static func merged(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> ByteBuffer? {
-        let decision = self.merge(self.held(read, name), record, name: name, heals: false)
+        let decision = self.merge(self.storedRecord(read, name), record, name: name, heals: false)
         guard case .merged = decision.outcome else { return nil }
         return decision.write?.body ?? read
     }
 
-    private static func held(_ read: ByteBuffer, _ name: ObjectName) -> HeldRecord {
+    private static func storedRecord(_ read: ByteBuffer, _ name: ObjectName) -> StoredRecord {
         guard read.readableBytes > 0 else { return .absent }
         guard let summary = try? Siblings.peek(read) else { return .corrupt }
-        return .held(
+        return .present(
             ObjectRecord(
                 body: read, digest: RecordDigest(of: read, name: name), versionCount: summary.versionCount,
                 hasExpiry: summary.hasExpiry))
     }
 
     /// The same without the short way for the usual put.
-    package static func updateDecoded(_ held: HeldRecord, _ update: Update, name: ObjectName) -> RecordDecision {
-        guard var siblings = self.siblings(of: held) else { return RecordDecision(.refused(.corrupt)) }
+    package static func updateDecoded(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
+        guard var siblings = self.siblings(of: stored) else { return RecordDecision(.refused(.corrupt)) }
         let shown: VersionVector
         var entry: ByteBuffer?
         switch update {
@@ -105,14 +107,14 @@ package enum RecordRules {
             if byRules {
                 // Expired siblings wait for a round, which a key that never rests does not get. A `SET` ends them all anyway.
                 if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
-                guard let stored = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
+                guard let storedVersion = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
                     if let proposal, !siblings.isEmpty {
-                        return self.unchanged(siblings, under: proposal, held, name: name)
+                        return self.unchanged(siblings, under: proposal, stored, name: name)
                     }
-                    return self.updateDecoded(held, .delete(seen: .blind), name: name)
+                    return self.updateDecoded(stored, .delete(seen: .blind), name: name)
                 }
-                version = stored
-            } else if let collecting, case .held(let record) = held, record.hasExpiry {
+                version = storedVersion
+            } else if let collecting, case .present(let record) = stored, record.hasExpiry {
                 siblings = siblings.hidingExpired(at: collecting)
             }
             let before = self.liveCount(siblings, at: now)
@@ -149,19 +151,19 @@ package enum RecordRules {
             siblings.delete(seen: seen)
             shown = siblings.contextAfterDelete()
             // Deleting what is not there leaves nothing to keep, and deleting twice changes nothing.
-            if siblings == before, case .held(let record) = held {
+            if siblings == before, case .present(let record) = stored {
                 return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
             }
         }
-        return self.decision(for: siblings, after: held, update, shown: shown, entry: entry, name: name)
+        return self.decision(for: siblings, after: stored, update, shown: shown, entry: entry, name: name)
     }
 
     /// Nil for a corrupt record.
-    private static func siblings(of held: HeldRecord) -> Siblings? {
-        switch held {
+    private static func siblings(of stored: StoredRecord) -> Siblings? {
+        switch stored {
         case .absent: Siblings()
         case .corrupt: nil
-        case .held(let record): self.decoded(record.body)
+        case .present(let record): self.decoded(record.body)
         }
     }
 
@@ -172,20 +174,20 @@ package enum RecordRules {
 
     /// Stores the result of an update if it is within the limits. `entry` is what a put has appended to a journal.
     private static func decision(
-        for siblings: Siblings, after held: HeldRecord, _ update: Update, shown: VersionVector, entry: ByteBuffer?,
+        for siblings: Siblings, after stored: StoredRecord, _ update: Update, shown: VersionVector, entry: ByteBuffer?,
         name: ObjectName
     ) -> RecordDecision {
         if self.isUnreadable(siblings) {
             return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsDecodedMax)))
         }
         let record = self.record(of: siblings, name: name)
-        if let refusal = self.refusal(ofSize: record, siblings, after: held, update) {
+        if let refusal = self.refusal(ofSize: record, siblings, after: stored, update) {
             return RecordDecision(.refused(refusal))
         }
         if siblings.isEmpty {
             return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
         }
-        let change = RecordChange(held, after: record)
+        let change = RecordChange(stored, after: record)
         let told = entry.map { siblings.with(entries: $0).encoded } ?? record.body
         return RecordDecision(.updated(told, record.digest, context: shown, change: change), write: record)
     }
@@ -204,13 +206,13 @@ package enum RecordRules {
     /// Takes the versions that expired before `moment` out of a record, and only those that were written since `date` if there is one. Every replica that does so at any time comes to the
     /// same record, since expiry is part of the version and the context stays.
     package static func collect(
-        _ held: HeldRecord, expiredBefore moment: WallTime, datedSince date: WallTime? = nil, retires: Bool = false,
+        _ stored: StoredRecord, expiredBefore moment: WallTime, datedSince date: WallTime? = nil, retires: Bool = false,
         name: ObjectName
     ) -> RecordDecision {
-        switch held {
+        switch stored {
         case .absent: return RecordDecision(.absent)
         case .corrupt: return RecordDecision(.refused(.corrupt))
-        case .held(let record):
+        case .present(let record):
             guard record.hasExpiry else {
                 return RecordDecision(.merged(record.digest, clash: false, change: nil))
             }
@@ -223,7 +225,7 @@ package enum RecordRules {
                 return RecordDecision(.merged(record.digest, clash: false, change: nil))
             }
             let collected = self.record(of: left, name: name)
-            let change = RecordChange(held, after: collected)
+            let change = RecordChange(stored, after: collected)
             return RecordDecision(.merged(collected.digest, clash: false, change: change), write: collected)
         }
     }
@@ -232,17 +234,17 @@ package enum RecordRules {
     ///
     /// An empty record (a key never written) teaches nothing and is never stored; it cannot heal.
     package static func merge(
-        _ held: HeldRecord, _ incoming: ByteBuffer, name: ObjectName, heals: Bool
+        _ stored: StoredRecord, _ incoming: ByteBuffer, name: ObjectName, heals: Bool
     ) -> RecordDecision {
         let digest = RecordDigest(of: incoming, name: name)
-        if case .held(let record) = held, record.digest == digest, record.body == incoming {
+        if case .present(let record) = stored, record.digest == digest, record.body == incoming {
             return RecordDecision(.merged(digest, clash: false, change: nil))
         }
-        if case .corrupt = held, !heals { return RecordDecision(.refused(.corrupt)) }
+        if case .corrupt = stored, !heals { return RecordDecision(.refused(.corrupt)) }
         let decoded = self.decoded(incoming)
-        if let decoded, let decision = self.mergeTails(held, decoded, name: name) { return decision }
+        if let decoded, let decision = self.mergeTails(stored, decoded, name: name) { return decision }
         var mine: Siblings?
-        if case .held(let record) = held {
+        if case .present(let record) = stored {
             // The usual case: all is news to this side and known to the other, whose bytes are stored as they came. The versions
             // that they replace are not read.
             if let theirs = decoded, !theirs.versions.isEmpty || theirs.ballots.isEmpty,
@@ -250,7 +252,7 @@ package enum RecordRules {
             {
                 let record = self.record(of: theirs, as: incoming, digest)
                 return RecordDecision(
-                    .merged(digest, clash: false, change: RecordChange(held, after: record)), write: record)
+                    .merged(digest, clash: false, change: RecordChange(stored, after: record)), write: record)
             }
             mine = self.decoded(record.body)
             if mine == nil, !heals { return RecordDecision(.refused(.corrupt)) }
@@ -258,17 +260,17 @@ package enum RecordRules {
         guard let theirs = decoded else { return RecordDecision(.refused(.malformed)) }
         guard let old = mine else {
             if theirs.isEmpty {
-                if case .absent = held { return RecordDecision(.merged(digest, clash: false, change: nil)) }
+                if case .absent = stored { return RecordDecision(.merged(digest, clash: false, change: nil)) }
                 return RecordDecision(.refused(.corrupt))
             }
             let record = self.record(of: theirs, as: incoming, digest)
             let effect: RecordChange.Effect = heals ? .write : .init(from: Siblings(), to: theirs)
-            let change = RecordChange(held, after: record, effect: effect)
+            let change = RecordChange(stored, after: record, effect: effect)
             return RecordDecision(.merged(digest, clash: false, change: change), write: record)
         }
         var merged = old
         let result = merged.merge(theirs)
-        if !result.changed, case .held(let record) = held {
+        if !result.changed, case .present(let record) = stored {
             return RecordDecision(.merged(record.digest, clash: result.clashed, change: nil))
         }
         if self.isUnreadable(merged) {
@@ -277,13 +279,13 @@ package enum RecordRules {
         // Where the other side knows all that is known here, its bytes can be stored as they came.
         let record =
             merged == theirs ? self.record(of: theirs, as: incoming, digest) : self.record(of: merged, name: name)
-        let change = RecordChange(held, after: record, effect: .init(from: old, to: merged))
+        let change = RecordChange(stored, after: record, effect: .init(from: old, to: merged))
         return RecordDecision(.merged(record.digest, clash: result.clashed, change: change), write: record)
     }
 
     /// Heals a corrupt record of which it is still `known` what it was: both together are written in any case.
     package static func restore(_ known: ObjectRecord, _ incoming: ByteBuffer, name: ObjectName) -> RecordDecision {
-        let decision = self.merge(.held(known), incoming, name: name, heals: false)
+        let decision = self.merge(.present(known), incoming, name: name, heals: false)
         guard case .merged(let digest, let clash, _) = decision.outcome else { return decision }
         let record = decision.write ?? known
         return RecordDecision(
@@ -292,11 +294,11 @@ package enum RecordRules {
 
     /// Whether a hint that was delivered with `digest` may go: not when it has learned more since. One that cannot be read may go
     /// with nil; its target finds what it misses by anti-entropy.
-    package static func mayDrop(_ held: HeldRecord, _ digest: RecordDigest?) -> Bool {
-        switch held {
+    package static func mayDrop(_ stored: StoredRecord, _ digest: RecordDigest?) -> Bool {
+        switch stored {
         case .absent: false
         case .corrupt: digest == nil
-        case .held(let record): record.digest == digest
+        case .present(let record): record.digest == digest
         }
     }
 
@@ -307,7 +309,7 @@ package enum RecordRules {
 
     /// Refuses a put whose siblings make the record longer than it may be, and longer than it was.
     private static func refusal(
-        ofSize record: ObjectRecord, _ siblings: Siblings, after held: HeldRecord, _ update: Update
+        ofSize record: ObjectRecord, _ siblings: Siblings, after stored: StoredRecord, _ update: Update
     )
         -> StorageRefusal?
     {
@@ -318,7 +320,7 @@ package enum RecordRules {
         let clientBytesMax = max(ObjectRecord.siblingBytesMax, (longestString ?? 0) + ObjectRecord.besideStringBytesMax)
         let bytesMax = skipsClientLimits ? Siblings.restoredBytesMax : clientBytesMax
         guard record.body.readableBytes > bytesMax else { return nil }
-        if case .held(let before) = held, record.body.readableBytes <= before.body.readableBytes { return nil }
+        if case .present(let before) = stored, record.body.readableBytes <= before.body.readableBytes { return nil }
         return .recordTooLarge(limit: bytesMax)
     }
 

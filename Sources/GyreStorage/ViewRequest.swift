@@ -83,20 +83,20 @@ package struct ViewPage: Sendable {
     }
 
     /// Adds a record that a listing has found.
-    package mutating func addListed(_ name: ObjectName, _ held: HeldRecord, wantsRecord: Bool) {
-        switch held {
+    package mutating func addListed(_ name: ObjectName, _ stored: StoredRecord, wantsRecord: Bool) {
+        switch stored {
         case .absent: break
         case .corrupt: self.corruptNames.append(name)
-        case .held(let record):
+        case .present(let record):
             self.scannedBytes += record.body.readableBytes
             self.add(ListedObject(name: name, digest: record.digest, record: wantsRecord ? record.body : ByteBuffer()))
         }
     }
 
     /// Adds the result of a lookup.
-    package mutating func addRead(_ name: ObjectName, _ held: HeldRecord) {
-        self.addListed(name, held, wantsRecord: true)
-        if case .held = held { return }
+    package mutating func addRead(_ name: ObjectName, _ stored: StoredRecord) {
+        self.addListed(name, stored, wantsRecord: true)
+        if case .present = stored { return }
         self.add(ListedObject(name: name, digest: nil))
     }
 

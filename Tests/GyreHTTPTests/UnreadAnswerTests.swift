@@ -19,8 +19,8 @@ struct UnreadAnswerTests {
                 return try sockets.map { try $0.answer().status }
             }
             #expect(statuses.contains(200) && statuses.contains(503), "\(statuses)")
-            for _ in 0..<1_500 where memory.held != 0 { try await Task.sleep(for: .milliseconds(20)) }
-            #expect(memory.held == 0)
+            for _ in 0..<1_500 where memory.used != 0 { try await Task.sleep(for: .milliseconds(20)) }
+            #expect(memory.used == 0)
         }
     }
 }

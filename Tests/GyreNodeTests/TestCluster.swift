@@ -43,7 +43,7 @@ struct TestDisk {
     mutating func corrupt(_ name: ObjectName) { self.engine.corrupt(name) }
 
     private func siblings(_ place: RecordPlace) -> Siblings? {
-        guard case .held(let record) = self.engine.held(place) else { return nil }
+        guard case .present(let record) = self.engine.storedRecord(place) else { return nil }
         return try? Siblings(encoded: record.body)
     }
 }

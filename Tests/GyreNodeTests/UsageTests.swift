@@ -52,7 +52,7 @@ struct UsageTests {
 
     private func bytesOnDisk(_ bucket: String) -> Int {
         self.cluster.nodes[0].disk.engine.records.reduce(0) { sum, one in
-            guard String(buffer: one.name.bucket) == bucket, case .held(let record) = one.held,
+            guard String(buffer: one.name.bucket) == bucket, case .present(let record) = one.stored,
                 !Siblings.isEnded(record.body)
             else { return sum }
             return sum + record.body.readableBytes + bucket.utf8.count + one.name.key.readableBytes

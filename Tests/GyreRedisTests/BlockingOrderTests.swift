@@ -22,7 +22,7 @@ struct BlockingOrderTests {
                 let node = Self.nodes[number]
                 let pusher = (node + 1) % 4
                 for peer in 0..<4 where peer != node {
-                    cluster.holdMessages(from: node, to: peer, for: .milliseconds(30))
+                    cluster.delayMessages(from: node, to: peer, for: .milliseconds(30))
                 }
                 _ = cluster.begin("RPUSH \(key) \(number)", at: pusher)
                 try cluster.pass(.milliseconds(interval))
@@ -41,13 +41,13 @@ struct BlockingOrderTests {
         let second = try cluster.block("BLPOP jobs 0", at: nodes[0])
         let last = try cluster.block("BLPOP jobs 0", at: nodes[1])
         cluster.pause(nodes[0], for: .milliseconds(50))
-        cluster.holdMessages(from: nodes[0], to: nodes[1], for: .milliseconds(300))
+        cluster.delayMessages(from: nodes[0], to: nodes[1], for: .milliseconds(300))
         _ = cluster.begin("RPUSH jobs a", at: nodes[2])
         try cluster.pass(.milliseconds(150))
         #expect(first.take() == popped("a", from: "jobs"))
 
         cluster.pause(nodes[0], for: .milliseconds(120))
-        cluster.holdMessages(from: nodes[2], to: nodes[1], for: .milliseconds(150))
+        cluster.delayMessages(from: nodes[2], to: nodes[1], for: .milliseconds(150))
         _ = cluster.begin("RPUSH jobs b", at: nodes[2])
         try cluster.pass(.milliseconds(500))
         #expect([second.take(), last.take()] == [popped("b", from: "jobs"), ""])
@@ -110,7 +110,7 @@ struct BlockingOrderTests {
         try cluster.awaitLinks(of: restarted)
         try cluster.pass(.seconds(4))
         let late = try cluster.block("BLPOP jobs 0", at: restarted)
-        cluster.holdMessages(from: restarted, to: owners[0], for: .milliseconds(100))
+        cluster.delayMessages(from: restarted, to: owners[0], for: .milliseconds(100))
         cluster.pause(owners[0], for: .milliseconds(100))
         try cluster.run("RPUSH jobs a", at: owners[1])
         try cluster.pass(.milliseconds(500))

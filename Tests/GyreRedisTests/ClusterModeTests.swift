@@ -206,7 +206,7 @@ struct ClusterModeTests {
         #expect(try self.ask(2, "HELLO").contains("$4 mode $7 cluster"))
         for host in 1...20 {
             let connection = self.cluster.connect(2)
-            connection.ownHost = "10.0.1.\(host)"
+            connection.localHost = "10.0.1.\(host)"
             #expect(try self.cluster.ask(connection, ["SENTINEL GET-PRIMARY-ADDR-BY-NAME shop"]) == "*2 $1 h $4 7000")
         }
     }

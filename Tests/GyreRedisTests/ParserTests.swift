@@ -115,7 +115,7 @@ struct ParserTests {
         var parser = CommandParser()
         parser.append(ByteBuffer(string: "*1048576\r\n$16777216\r\nabc"))
         #expect(try !parser.next())
-        #expect(parser.bytesHeld < 100)
+        #expect(parser.bufferedBytes < 100)
     }
 
     @Test("packs names without regard to case")

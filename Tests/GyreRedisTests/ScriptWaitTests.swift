@@ -26,7 +26,7 @@ struct ScriptWaitTests {
         let node = try #require((0..<4).first { !owners.contains($0) })
         let client = cluster.connect(node)
         try cluster.send(client, "MULTI", "EVAL 'INCR a;SLEEP 300' 2 a b", "EVAL 'STRLEN u' 0", "EXEC")
-        for owner in owners { cluster.holdMessages(from: owner, to: node, for: .milliseconds(1_100)) }
+        for owner in owners { cluster.delayMessages(from: owner, to: node, for: .milliseconds(1_100)) }
         try cluster.pass(.milliseconds(400))
         #expect(cluster.runningScriptCount(of: node) == 1)
         try cluster.pass(.milliseconds(650))

@@ -19,7 +19,7 @@ struct SentinelTests {
     {
         let all = hosts.map { host in
             let connection = self.cluster.connect(node)
-            connection.ownHost = host
+            connection.localHost = host
             connection.send([command])
             return connection
         }

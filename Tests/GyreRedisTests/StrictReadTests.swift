@@ -114,7 +114,7 @@ struct StrictReadTests {
         try converse("BLPOP a b 0.01 -> *-1", in: cluster)
         // Node 0 does not hear that the list was filled.
         let owners = [1, 2]
-        for node in owners { cluster.holdMessages(from: node, to: 0, for: .milliseconds(600)) }
+        for node in owners { cluster.delayMessages(from: node, to: 0, for: .milliseconds(600)) }
         try converse("RPUSH b job -> :1", in: cluster, on: cluster.connect(1))
         try converse("BLPOP a b 0.01 -> *2 $1 b $3 job", in: cluster)
     }

@@ -120,8 +120,8 @@ struct StrictWriteTests {
                 // A node forwards a `SET` only while its lease of ballots is fresh. Otherwise it takes the lock.
                 try converse("SET \(key) 0\nwait 100", in: cluster, on: cluster.connect(entry))
                 for other in 0..<5 where other != paused {
-                    cluster.holdMessages(from: other, to: paused, for: .seconds(4))
-                    cluster.holdMessages(from: paused, to: other, for: .seconds(4))
+                    cluster.delayMessages(from: other, to: paused, for: .seconds(4))
+                    cluster.delayMessages(from: paused, to: other, for: .seconds(4))
                 }
                 if try cluster.ask(cluster.connect(entry), ["SET \(key) 1"]) != "+OK" { failures += 1 }
                 let writer = cluster.connect(try #require(owners.first { $0 != paused }))

@@ -68,7 +68,7 @@ struct UnchangedKeyTests {
     func aSlowReadReportsNoOutdatedExpiry(lines: [String]) throws {
         let cluster = try RedisCluster.strict(nodes: 3)
         try converse(lines[0] + "\nwait 20", in: cluster)
-        for node in [1, 2] { cluster.holdMessages(from: node, to: 0, for: .milliseconds(450)) }
+        for node in [1, 2] { cluster.delayMessages(from: node, to: 0, for: .milliseconds(450)) }
         let reader = cluster.connect(0)
         reader.send([lines[1]])
         try converse("wait 50\n" + lines[2], in: cluster, on: cluster.connect(1))

@@ -51,7 +51,7 @@ private final class MockPeer {
     /// The node's memory budget in use.
     func heldBytes() async throws -> Int? {
         let box = self.test.server.shell
-        return try await box.eventLoop.submit { box.value?.memory.held }.get()
+        return try await box.eventLoop.submit { box.value?.memory.used }.get()
     }
 }
 

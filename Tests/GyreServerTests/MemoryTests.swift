@@ -30,7 +30,7 @@ struct MemoryTests {
             for reader in readers { try reader.send(RedisSocket.command([Array("MGET".utf8)] + keys)) }
             var most = 0
             for _ in 0..<100 {
-                most = max(most, test.server.memory.held)
+                most = max(most, test.server.memory.used)
                 #expect(try other.ask("GET", "short") == .bulk(ByteBuffer(string: "x")))
                 try await Task.sleep(for: .milliseconds(20))
             }
@@ -48,8 +48,8 @@ struct MemoryTests {
                 }
             }
             #expect(whole >= 1 && refused >= 1, "\(whole) were answered, \(refused) refused")
-            for _ in 0..<1_000 where test.server.memory.held > mebibyte { try await Task.sleep(for: .milliseconds(20)) }
-            #expect(test.server.memory.held <= mebibyte)
+            for _ in 0..<1_000 where test.server.memory.used > mebibyte { try await Task.sleep(for: .milliseconds(20)) }
+            #expect(test.server.memory.used <= mebibyte)
         }
     }
 
@@ -66,7 +66,7 @@ struct MemoryTests {
                 if (try? socket.send(begun)) != nil { taken += 1 }
             }
             #expect(taken >= 2)
-            #expect((24 << 20...56 << 20).contains(test.server.memory.held))
+            #expect((24 << 20...56 << 20).contains(test.server.memory.used))
             withExtendedLifetime(sockets) {}
         }
     }

@@ -19,8 +19,8 @@ struct RedisMemoryTests {
         try await TestServer.withResp(limits: limits) { test in
             let (memory, other) = (test.server.memory, try RedisSocket(port: test.resp))
             try await body(memory, other, (0..<12).map { _ in try RedisSocket(port: test.resp, receiveBytes: 65_536) })
-            for _ in 0..<1_500 where memory.held != 0 { try await Task.sleep(for: .milliseconds(20)) }
-            #expect(memory.held == 0)
+            for _ in 0..<1_500 where memory.used != 0 { try await Task.sleep(for: .milliseconds(20)) }
+            #expect(memory.used == 0)
             #expect(try other.ask("SET", "short", "x") == .simple("OK"))
         }
     }
@@ -93,7 +93,7 @@ struct RedisMemoryTests {
             while try !observer.ask("INFO", "clients").text.contains("blocked_clients:1") {
                 try await Task.sleep(for: .milliseconds(10))
             }
-            #expect(memory.held > 2_000_000)
+            #expect(memory.used > 2_000_000)
         }
     }
 
@@ -126,7 +126,7 @@ struct RedisMemoryTests {
             for _ in 0..<60 {
                 _ = try other.ask("PUBLISH", "news", message)
                 #expect(try crowd[0].receive() == .array([.text("message"), .text("news"), .text(message)]))
-                most = max(most, memory.held)
+                most = max(most, memory.used)
             }
             #expect((Self.most / 2...Self.most * 5 / 4).contains(most), "\(most)")
         }

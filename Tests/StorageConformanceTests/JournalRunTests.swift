@@ -131,7 +131,7 @@ struct JournalRunTests {
             writer.writeInteger(RecordFormat.version)
             writer.writeInteger(RecordDigest(of: body, name: name).rawValue)
             writer.writeImmutableBuffer(body)
-            guard case .held(let record) = RecordFormat.read(writer.finish(), name: name) else {
+            guard case .present(let record) = RecordFormat.read(writer.finish(), name: name) else {
                 throw DecodeError.truncated
             }
             return Footprint(record).bytes

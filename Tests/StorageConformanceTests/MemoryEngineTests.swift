@@ -16,7 +16,7 @@ struct MemoryEngineTests {
         var replies: [StorageReply] = []
         engine.stage([try self.put(1, "k")], into: &replies)
         #expect(engine.stagedBatches == 1)
-        guard case .absent = engine.held(try Sample.name("k")) else {
+        guard case .absent = engine.storedRecord(try Sample.name("k")) else {
             Issue.record("visible before the sync")
             return
         }

@@ -99,7 +99,7 @@ struct PreparedWriteTests {
     @Test func theUsualPutComesToTheSameWithoutDecoding() throws {
         var random = SeededRandom(seed: 25)
         let name = try Sample.name("k")
-        var (held, contexts, short) = (HeldRecord.absent, [VersionVector()], 0)
+        var (held, contexts, short) = (StoredRecord.absent, [VersionVector()], 0)
         for step in 10..<3_000 as Range<UInt64> {
             let plain = Sample.version(
                 step - random.below(3), "7", node: NodeID(rawValue: 1 + random.below(3)),
@@ -125,8 +125,10 @@ struct PreparedWriteTests {
                 #expect(context == same && change == too)
                 contexts.append(context)
             }
-            if case .held(let old) = held, Siblings.replacing(old.body, by: version, seen: seen) != nil { short += 1 }
-            held = step % 20 == 0 ? .absent : one.write.map(HeldRecord.held) ?? held
+            if case .present(let old) = held, Siblings.replacing(old.body, by: version, seen: seen) != nil {
+                short += 1
+            }
+            held = step % 20 == 0 ? .absent : one.write.map(StoredRecord.present) ?? held
         }
         #expect(short > 200)
     }

@@ -150,7 +150,7 @@ struct RecordCacheTests {
         let names = try (0..<3_000).map { try Sample.name("key \($0)") }
         for name in names { self.commit([name], in: &slab) }
         // `holds` is no question that keeps an entry, so it changes nothing here.
-        let kept = names.filter { slab.holds($0) }
+        let kept = names.filter { slab.contains($0) }
         let count = slab.count
         #expect(kept.count == count && count > 80)
         #expect(kept == Array(names.suffix(kept.count)))

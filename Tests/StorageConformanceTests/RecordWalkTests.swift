@@ -110,7 +110,7 @@ struct RecordWalkTests {
         var scratch = ByteBuffer()
         var damaged: Set<ObjectName> = []
         for name in names {
-            if case .corrupt = try engine.held(RecordPlace(name), scratch: &scratch) { damaged.insert(name) }
+            if case .corrupt = try engine.storedRecord(RecordPlace(name), scratch: &scratch) { damaged.insert(name) }
         }
         #expect(damaged.count > 20 && damaged.count < 1_000)
         // Twice: the second time what was merged stands in memory before the damage.

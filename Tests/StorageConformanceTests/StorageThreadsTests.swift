@@ -232,9 +232,9 @@ struct StorageThreadsTests {
         var corrupt = 0
         var scratch = ByteBuffer()
         for name in names {
-            switch try engine.held(RecordPlace(name), scratch: &scratch) {
+            switch try engine.storedRecord(RecordPlace(name), scratch: &scratch) {
             case .corrupt: corrupt += 1
-            case .held: break
+            case .present: break
             case .absent: Issue.record("a damaged record reads as absent")
             }
         }

@@ -16,7 +16,7 @@ struct AdminRoutes: Sendable {
     /// Asks the node and its peers as the command line does, over its own connections.
     let client: GyreClient
     /// Asks this node alone, with all rights.
-    let own: GyreClient
+    let internalClient: GyreClient
     let board: StatsSnapshot
     let exporter: PrometheusExporter?
     let gate: ConnectionGate
@@ -25,13 +25,13 @@ struct AdminRoutes: Sendable {
     private let status: Recent<Answer>
 
     init(
-        objects: ObjectRoutes, server: GyreServer, client: GyreClient, own: GyreClient, board: StatsSnapshot,
+        objects: ObjectRoutes, server: GyreServer, client: GyreClient, internalClient: GyreClient, board: StatsSnapshot,
         exporter: PrometheusExporter?, gate: ConnectionGate
     ) {
         self.objects = objects
         self.server = server
         self.client = client
-        self.own = own
+        self.internalClient = internalClient
         self.board = board
         self.exporter = exporter
         self.gate = gate
@@ -62,7 +62,7 @@ struct AdminRoutes: Sendable {
     func explain(_ name: ObjectName) async throws(Refusal) -> Answer {
         let (bucket, key) = (JSONText.field("bucket", name.bucket), JSONText.field("key", name.key))
         do throws(GyreError) {
-            return Answer(confidential: try await self.own.explain(name).json(bucket: bucket, key: key))
+            return Answer(confidential: try await self.internalClient.explain(name).json(bucket: bucket, key: key))
         } catch { throw Refusal(error) }
     }
 
@@ -96,8 +96,8 @@ struct AdminRoutes: Sendable {
         // Unknown parameters are ignored, so another spelling would otherwise start a real repair.
         for alias in ["dryrun", "dry-run", "dryRun"] where try query.flag(alias) { options.isDry = true }
         do throws(GyreError) {
-            let progress = try await self.own.startRepair(options)
-            let details = await self.own.details(of: progress, startedWith: options)
+            let progress = try await self.internalClient.startRepair(options)
+            let details = await self.internalClient.details(of: progress, startedWith: options)
             var answer = Answer(.accepted, json: RepairReceipt(progress, details).json)
             answer.fields[.location] = "/v1/repair/\(progress.id.text)"
             return answer
@@ -107,16 +107,16 @@ struct AdminRoutes: Sendable {
     /// `GET /v1/repair/ID`.
     func repairProgress(_ id: String) async throws(Refusal) -> Answer {
         do throws(GyreError) {
-            let progress = try await self.own.repairProgress(RepairID(text: id))
-            return Answer(json: RepairReceipt(progress, await self.own.details(of: progress)).json)
+            let progress = try await self.internalClient.repairProgress(RepairID(text: id))
+            return Answer(json: RepairReceipt(progress, await self.internalClient.details(of: progress)).json)
         } catch { throw Refusal(error) }
     }
 
     /// `DELETE /v1/repair/ID`: what it repaired stays repaired.
     func cancelRepair(_ id: String) async throws(Refusal) -> Answer {
         do throws(GyreError) {
-            let progress = try await self.own.cancelRepair(RepairID(text: id))
-            let details = await self.own.details(of: progress)
+            let progress = try await self.internalClient.cancelRepair(RepairID(text: id))
+            let details = await self.internalClient.details(of: progress)
             return Answer(json: RepairReceipt(progress, details, wasStopped: !progress.isOver).json)
         } catch { throw Refusal(error) }
     }

@@ -102,8 +102,8 @@ final class FeedEncoder: Sendable {
 
     /// Reads ahead use only half of the share. While no more is in use, an event of any size is admitted.
     private func hasRoom(for bytes: Int, isAhead: Bool) -> Bool {
-        let held = self.events.held
-        if isAhead { return held + bytes <= self.events.most / 2 }
-        return bytes <= MemoryBudget.shortAnswerBytes || held <= self.events.most / 2 || bytes <= self.events.left
+        let used = self.events.used
+        if isAhead { return used + bytes <= self.events.most / 2 }
+        return bytes <= MemoryBudget.shortAnswerBytes || used <= self.events.most / 2 || bytes <= self.events.left
     }
 }

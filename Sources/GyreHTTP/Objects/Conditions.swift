@@ -7,7 +7,7 @@ struct Conditions {
     /// What follows from them.
     enum Verdict {
         /// The request is to be done.
-        case hold
+        case pass
         /// 304: the client has what a read would answer.
         case notModified
         /// 412.
@@ -52,7 +52,7 @@ struct Conditions {
 
     /// Refuses a write unless all conditions hold for what was read under its lock.
     func checkWrite(over siblings: Siblings, at now: WallTime) throws(Refusal) {
-        guard self.verdict(on: siblings.versions, at: now) == .hold else { throw .precondition }
+        guard self.verdict(on: siblings.versions, at: now) == .pass else { throw .precondition }
         guard let context = self.ifNotModified else { return }
         // In a bucket that keeps siblings, a delete does not change the context.
         guard context == siblings.context, !siblings.versions.isEmpty else { throw .modified }
@@ -72,12 +72,12 @@ struct Conditions {
             return .fail
         }
         guard let answer else {
-            return self.ifNoneMatch?.names(oneOf: tags, isStrong: false) ?? false ? .fail : .hold
+            return self.ifNoneMatch?.names(oneOf: tags, isStrong: false) ?? false ? .fail : .pass
         }
         if let ifNoneMatch = self.ifNoneMatch {
-            return ifNoneMatch.names(oneOf: [answer], isStrong: false) ? .notModified : .hold
+            return ifNoneMatch.names(oneOf: [answer], isStrong: false) ? .notModified : .pass
         }
         if let since = self.ifModifiedSince, let modified, modified <= since { return .notModified }
-        return .hold
+        return .pass
     }
 }

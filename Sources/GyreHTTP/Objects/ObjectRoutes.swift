@@ -39,7 +39,7 @@ struct ObjectRoutes: Sendable {
         // Conditions are for what is there (RFC 9110 §13.2.1).
         guard let tag = found.tag else { return found.notFound }
         switch request.conditions.verdict(on: found.versions, at: self.local.clusterTime, answer: tag) {
-        case .hold: return found.answer(boundary: Self.makeBoundary())
+        case .pass: return found.answer(boundary: Self.makeBoundary())
         case .notModified: return found.notModified(isNamed: request.conditions.nameTags)
         case .fail: throw .precondition
         }
@@ -84,7 +84,7 @@ struct ObjectRoutes: Sendable {
             && request.primaryReads == .standard
         let takesLock = showsOwnWrite || conditions.bindWrites && !put.ifAbsent
         defer { if takesLock { self.local.release(id) } }
-        var own: WrittenValue?
+        var writtenValue: WrittenValue?
         if takesLock {
             let needsValues = conditions.bindWrites && !conditions.areOnlyAbsence
             let read = try Self.siblings(
@@ -94,12 +94,12 @@ struct ObjectRoutes: Sendable {
             // What was compared is what is replaced: a write in between stays beside this one instead of being lost.
             if request.seen == nil || conditions.areOnlyAbsence { put.seen = .given(read.context) }
             if showsOwnWrite, let bucket {
-                own = WrittenValue(put, after: read, in: bucket, at: self.local.clusterTime)
+                writtenValue = WrittenValue(put, after: read, in: bucket, at: self.local.clusterTime)
             }
         }
-        let context = try await self.written(.put(own?.put ?? put), request)
+        let context = try await self.written(.put(writtenValue?.put ?? put), request)
         guard request.returnsBody else { return (context, nil) }
-        if let siblings = own?.siblings(after: context) { return (context, siblings) }
+        if let siblings = writtenValue?.siblings(after: context) { return (context, siblings) }
         let shown = await self.shown(request, after: context)
         let isOtherWrite = showsOwnWrite && shown?.versions.map(\.value) != [value]
         return (context, isOtherWrite ? nil : shown)

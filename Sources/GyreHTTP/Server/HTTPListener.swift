@@ -38,7 +38,7 @@ package final class HTTPListener: Service, Sendable {
         hosts: HostNames = HostNames(), exporter: PrometheusExporter?, log: Logger
     ) async throws(ServerError) -> HTTPListener {
         let client: GyreClient
-        let own: GyreClient
+        let internalClient: GyreClient
         do throws(GyreError) {
             var options = ClientOptions()
             options.name = "http listener"
@@ -47,7 +47,7 @@ package final class HTTPListener: Service, Sendable {
             client = try GyreClient(
                 nodes: [Self.reachable(server.listen).description], options: options, encryption: server.peerEncryption)
             // What this listener has allowed, the node does not ask about again.
-            own =
+            internalClient =
                 try server.socket.map { path throws(GyreError) in try GyreClient(nodes: [path], options: options) }
                 ?? client
         } catch { throw .invalidOption("\(error)") }
@@ -56,12 +56,13 @@ package final class HTTPListener: Service, Sendable {
         let gate = ConnectionGate(most: min(limits.connectionsMax, OpenFiles.share(of: OpenFiles.most)))
         local.show { gate.clients }
         let routes = HTTPRoutes(
-            objects: ObjectRoutes(local: local, limits: limits), server: server, client: client, own: own, board: board,
+            objects: ObjectRoutes(local: local, limits: limits), server: server, client: client,
+            internalClient: internalClient, board: board,
             exporter: exporter, gate: gate, limits: limits, hosts: hosts, log: log)
         do {
-            return try await HTTPListener(address, limits, routes, gate, [client, own], server.tls, log)
+            return try await HTTPListener(address, limits, routes, gate, [client, internalClient], server.tls, log)
         } catch {
-            for client in [client, own] { await client.close() }
+            for client in [client, internalClient] { await client.close() }
             throw .cannotListen(Self.explanation(error, address))
         }
     }

@@ -30,7 +30,7 @@ struct HTTPRoutes: Sendable {
     private let classes: [Counter]
 
     init(
-        objects: ObjectRoutes, server: GyreServer, client: GyreClient, own: GyreClient, board: StatsSnapshot,
+        objects: ObjectRoutes, server: GyreServer, client: GyreClient, internalClient: GyreClient, board: StatsSnapshot,
         exporter: PrometheusExporter?, gate: ConnectionGate, limits: HTTPLimits, hosts: HostNames, log: Logger
     ) {
         self.hosts = hosts
@@ -38,8 +38,9 @@ struct HTTPRoutes: Sendable {
         self.objects = objects
         self.buckets = BucketRoutes(objects: objects)
         self.admin = AdminRoutes(
-            objects: objects, server: server, client: client, own: own, board: board, exporter: exporter, gate: gate)
-        self.browser = BrowserRoutes(buckets: self.buckets, panels: PanelRoutes(own), users: server.access)
+            objects: objects, server: server, client: client, internalClient: internalClient, board: board,
+            exporter: exporter, gate: gate)
+        self.browser = BrowserRoutes(buckets: self.buckets, panels: PanelRoutes(internalClient), users: server.access)
         self.access = HTTPAccess(server: server, gate: gate)
         self.feed = FeedRoute(objects: objects, access: self.access, encoder: FeedEncoder(memory: server.memory))
         self.limits = limits

@@ -109,13 +109,13 @@ enum Route: Equatable {
         case ("v1", 4...) where words[1] == "explain":
             self = .explain(try Self.name(words[2], words[3...].joined(separator: "/"), plusIsSpace: false))
         case ("v1", 3) where words[1] == "repair": self = .repairProgress(String(words[2]))
-        case ("v1", 2) where type == nil: self = try Self.own(words[1], query)
+        case ("v1", 2) where type == nil: self = try Self.nativeRoute(words[1], query)
         default: throw .noRoute
         }
     }
 
     /// `/v1/WORD`.
-    private static func own(_ word: Substring, _ query: Query) throws(Refusal) -> Route {
+    private static func nativeRoute(_ word: Substring, _ query: Query) throws(Refusal) -> Route {
         let (bucket, key) = (query.bytes("bucket") ?? ByteBuffer(), query.bytes("key") ?? ByteBuffer())
         var route = Panel(rawValue: String(word)).map(Route.panel)
         do throws(ObjectNameError) {

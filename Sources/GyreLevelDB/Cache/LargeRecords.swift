@@ -32,11 +32,11 @@ struct LargeRecords {
         let bytes = Self.bytes(name, record)
         // A copy of the name, which is a slice of all that came with it.
         guard bytes <= min(self.bytesMax / 64, self.bytesMax - self.bytes), !Siblings.isJournal(record.body),
-            let own = try? ObjectName(
+            let copiedName = try? ObjectName(
                 bucket: ByteBuffer(bytes: name.bucket.readableBytesView),
                 key: ByteBuffer(bytes: name.key.readableBytesView))
         else { return }
-        self.entries[own] = (record, 0)
+        self.entries[copiedName] = (record, 0)
         self.bytes += bytes
     }
 

@@ -59,7 +59,7 @@ final class RecordCache: Sendable {
         /// Whether the writer has left `name` alone since `ticket` was issued.
         func isCurrent(_ ticket: Ticket, for name: ObjectName) -> Bool {
             guard self.changes[self.kind(name)] == ticket.changes else { return false }
-            return !self.slab.holds(name)
+            return !self.slab.contains(name)
         }
 
         mutating func outcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
@@ -78,7 +78,7 @@ final class RecordCache: Sendable {
                 guard let record = self.slab.record(name, isCommitted: true) ?? self.large.record(name),
                     record.startMissing(for: depth) == nil
                 else { return nil }
-                return RecordRules.read(.held(record), depth: depth)
+                return RecordRules.read(.present(record), depth: depth)
             }
         }
     }
@@ -110,10 +110,10 @@ final class RecordCache: Sendable {
     }
 
     /// As `record`, but also for a name that is known to be absent. The writer must check its overlay first.
-    func held(_ name: ObjectName) -> HeldRecord? {
-        self.state.withLock { state -> HeldRecord? in
-            if let record = state.slab.record(name, isCommitted: false) { return .held(record) }
-            if let record = state.large.record(name) { return .held(record) }
+    func storedRecord(_ name: ObjectName) -> StoredRecord? {
+        self.state.withLock { state -> StoredRecord? in
+            if let record = state.slab.record(name, isCommitted: false) { return .present(record) }
+            if let record = state.large.record(name) { return .present(record) }
             if state.absent.contains(name) { return .absent }
             return nil
         }
@@ -163,7 +163,7 @@ final class RecordCache: Sendable {
         self.state.withLock { state in
             if let outcome = state.outcome(name, depth) { return .found(outcome) }
             state.figures.misses &+= 1
-            if state.slab.holds(name) { return .missed(nil) }
+            if state.slab.contains(name) { return .missed(nil) }
             return .missed(Ticket(changes: state.changes[state.kind(name)]))
         }
     }

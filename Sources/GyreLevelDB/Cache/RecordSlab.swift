@@ -127,7 +127,7 @@ struct RecordSlab: ~Copyable {
     }
 
     /// Whether there is an entry, committed or not.
-    func holds(_ name: ObjectName) -> Bool { self.place(of: name) != nil }
+    func contains(_ name: ObjectName) -> Bool { self.place(of: name) != nil }
 
     private mutating func found(_ name: ObjectName, isCommitted: Bool) -> Int? {
         guard let place = self.place(of: name) else { return nil }

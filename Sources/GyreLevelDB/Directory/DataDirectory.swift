@@ -104,7 +104,7 @@ package final class DataDirectory: Sendable {
         options.spareFile = path + "/spare"
         if let room = Files.room(path) { options.fit(to: DiskRoom(freeBytes: room.free, sizeBytes: room.size)) }
         let hasStore = Files.exists(store + "/CURRENT")
-        if !hasStore, Files.holdsTables(store) { throw .storeIncomplete(path: store) }
+        if !hasStore, Files.containsTables(store) { throw .storeIncomplete(path: store) }
         switch (noted, hasStore) {
         case (let noted?, true): (self.origin, self.identity) = (.kept, noted.settled(name))
         case (let noted?, false) where noted.isPending:

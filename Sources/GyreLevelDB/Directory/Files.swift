@@ -46,7 +46,7 @@ enum Files {
     }
 
     /// True when a directory holds LevelDB's tables or logs.
-    static func holdsTables(_ path: String) -> Bool {
+    static func containsTables(_ path: String) -> Bool {
         self.names(inDirectory: path).contains { $0.hasSuffix(".ldb") || $0.hasSuffix(".log") }
     }
 

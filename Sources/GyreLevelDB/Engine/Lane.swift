@@ -29,8 +29,8 @@ struct Lane {
     ) {
         var sum = 0
         while let (request, after) = self.waiting.first, after <= passed {
-            guard let own = weight(request), sum == 0 || sum + own <= weightMax else { break }
-            sum += own
+            guard let requestWeight = weight(request), sum == 0 || sum + requestWeight <= weightMax else { break }
+            sum += requestWeight
             requests.append(request)
             self.waiting.removeFirst(1)
             self.taken += 1

@@ -54,10 +54,10 @@ final class LevelDB: @unchecked Sendable {
         self.reads = reads
         (self.plainWrites, self.syncedWrites) = (plain, synced)
         switch settings.filter {
-        case .own(let bits):
-            let own = FilterPolicy(bitsPerKey: bits)
-            self.filter = own
-            self.policy = own.makePolicy()
+        case .custom(let bits):
+            let custom = FilterPolicy(bitsPerKey: bits)
+            self.filter = custom
+            self.policy = custom.makePolicy()
         case .builtIn(let bits):
             self.filter = nil
             self.policy = leveldb_filterpolicy_create_bloom(Int32(bits))

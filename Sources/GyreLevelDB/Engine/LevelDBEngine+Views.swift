@@ -92,12 +92,12 @@ extension LevelDBEngine {
                 return .end
             }
             do throws(StorageFailure) {
-                let held = try self.storedRecord(ByteBuffer(bytes: value), of: name)
-                guard range.wantsRecords, held.mayHaveRuns else {
-                    page.addListed(name, held, wantsRecord: range.wantsRecords)
+                let stored = try self.storedRecord(ByteBuffer(bytes: value), of: name)
+                guard range.wantsRecords, stored.mayHaveRuns else {
+                    page.addListed(name, stored, wantsRecord: range.wantsRecords)
                     return .next
                 }
-                page.addListed(name, try self.whole(held, of: name, in: view), wantsRecord: true)
+                page.addListed(name, try self.whole(stored, of: name, in: view), wantsRecord: true)
             } catch {
                 failure = error
                 return .end
@@ -126,7 +126,7 @@ extension LevelDBEngine {
     }
 
     /// The record that `value` contains or refers to. A value of a view is never freed, so a missing one is corrupt.
-    private func storedRecord(_ value: ByteBuffer, of name: ObjectName) throws(StorageFailure) -> HeldRecord {
+    private func storedRecord(_ value: ByteBuffer, of name: ObjectName) throws(StorageFailure) -> StoredRecord {
         guard let place = ValuePlace(value) else { return RecordFormat.read(value, name: name) }
         guard let bytes = try self.values.read(place) else { return .corrupt }
         return RecordFormat.read(bytes, name: name)

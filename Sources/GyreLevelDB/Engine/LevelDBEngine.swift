@@ -73,7 +73,7 @@ package final class LevelDBEngine: Sendable {
         do {
             self.database = try LevelDB(path: path, options)
             var recovered = try Self.recover(self.database, owner, adopting, into: self.counters)
-            if let author = try Self.beginLife(self.database, options) {
+            if let author = try Self.beginIncarnation(self.database, options) {
                 recovered.author = author
                 recovered.isAuthorUnused = true
             }
@@ -105,8 +105,8 @@ package final class LevelDBEngine: Sendable {
     /// to read.
     package func read(_ name: ObjectName, _ depth: ReadDepth) throws(StorageFailure) -> StorageOutcome {
         var scratch = ByteBuffer()
-        let held = try self.held(RecordPlace(name), scratch: &scratch)
-        return try self.outcome(ofReading: held, of: name, depth)
+        let stored = try self.storedRecord(RecordPlace(name), scratch: &scratch)
+        return try self.outcome(ofReading: stored, of: name, depth)
     }
 
     /// The answer to a read that needs neither LevelDB nor its thread; nil for any other. From any
@@ -144,24 +144,28 @@ package final class LevelDBEngine: Sendable {
                 return head
             }
             let most = isOneOfMany ? min(Lookups.recordBytesMax, bytesMax) : bytesMax
-            guard let held = try self.held(RecordPlace(name), scratch: &scratch, bytesMax: most) else { return nil }
-            if case .absent = held, let ticket { self.cache.addAbsent(name, ticket) }
-            if case .held(let record) = held {
+            guard let stored = try self.storedRecord(RecordPlace(name), scratch: &scratch, bytesMax: most) else {
+                return nil
+            }
+            if case .absent = stored, let ticket { self.cache.addAbsent(name, ticket) }
+            if case .present(let record) = stored {
                 if let ticket { self.cache.add(name, record, ticket) }
                 if isOneOfMany, record.startMissing(for: depth) != nil { return nil }
             }
-            guard held.runBytes(for: depth) <= bytesMax else { return nil }
-            return try self.outcome(ofReading: held, of: name, depth)
+            guard stored.runBytes(for: depth) <= bytesMax else { return nil }
+            return try self.outcome(ofReading: stored, of: name, depth)
         }
     }
 
     /// As `read`, without judging the record; `scratch` is reused for the storage key.
-    package func held(_ place: RecordPlace, scratch: inout ByteBuffer) throws(StorageFailure) -> HeldRecord {
-        try self.held(place, scratch: &scratch, bytesMax: .max) ?? .corrupt
+    package func storedRecord(_ place: RecordPlace, scratch: inout ByteBuffer) throws(StorageFailure) -> StoredRecord {
+        try self.storedRecord(place, scratch: &scratch, bytesMax: .max) ?? .corrupt
     }
 
     /// Nil for a longer one.
-    func held(_ place: RecordPlace, scratch: inout ByteBuffer, bytesMax: Int) throws(StorageFailure) -> HeldRecord? {
+    func storedRecord(_ place: RecordPlace, scratch: inout ByteBuffer, bytesMax: Int) throws(StorageFailure)
+        -> StoredRecord?
+    {
         place.setKey(&scratch)
         let (maybesBefore, began) = (self.maybes, Mailbox.clock)
         defer { self.lookupPace.note(nanoseconds: Mailbox.clock - began) }
@@ -174,9 +178,9 @@ package final class LevelDBEngine: Sendable {
             return .absent
         }
         guard ValuePlace.recordBytes(of: value) <= bytesMax else { return nil }
-        let held = try self.record(value, of: place.name, at: scratch)
-        if case .corrupt = held { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
-        return held
+        let stored = try self.record(value, of: place.name, at: scratch)
+        if case .corrupt = stored { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
+        return stored
     }
 
     /// The bytes of the value at `place`, as far as LevelDB knows; zero when it does not.
@@ -193,8 +197,9 @@ package final class LevelDBEngine: Sendable {
     {
         switch hint {
         case .read(let target, let name, let depth):
-            let held = try self.held(RecordPlace(name, hintFor: target), scratch: &scratch, bytesMax: bytesMax)
-            return held.map { RecordRules.read($0, depth: depth) }
+            let stored = try self.storedRecord(
+                RecordPlace(name, hintFor: target), scratch: &scratch, bytesMax: bytesMax)
+            return stored.map { RecordRules.read($0, depth: depth) }
         case .list(let target, let after, let countMax, let pageBytesMax):
             let limits = ListingLimits(recordBytesMax: bytesMax)
             return try self.hints(for: target, after: after, countMax, pageBytesMax, within: limits)
@@ -342,7 +347,7 @@ package final class LevelDBEngine: Sendable {
     /// names such a dot without holding it would remove it from the other disks too (docs/internals/causality.md).
     /// Whether that happened nobody can tell from a process that was merely killed, so each life that was not stopped
     /// counts.
-    private static func beginLife(_ database: LevelDB, _ options: LevelDBOptions) throws -> NodeID? {
+    private static func beginIncarnation(_ database: LevelDB, _ options: LevelDBOptions) throws -> NodeID? {
         let mark = NodeRecord.unsynced
         let isMarked = try self.body(mark, database, "unsynced writes") != nil
         let marks = options.mayForgetDots

@@ -14,7 +14,7 @@ package enum Durability: String, Sendable, CaseIterable {
 /// Which Bloom filter the tables carry.
 package enum FilterChoice: Hashable, Sendable {
     /// Gyre's own over XXH3, with counters.
-    case own(bitsPerKey: Int)
+    case custom(bitsPerKey: Int)
     /// LevelDB's, for comparison; not counted.
     case builtIn(bitsPerKey: Int)
     /// None, for comparison.
@@ -65,7 +65,7 @@ package struct LevelDBOptions: Sendable {
     /// Snappy makes no clear difference in speed, and values are often compressed already.
     package var isCompressed = false
     /// The Bloom filter; a store opened with another choice stays readable, older tables just go without.
-    package var filter = FilterChoice.own(bitsPerKey: 10)
+    package var filter = FilterChoice.custom(bitsPerKey: 10)
     /// Requests that wait or are being served, at most; more are refused whole (`StorageThreads.Admission`).
     package var queueMax = 65_536
     /// Requests served in one group commit, at most, so that one commit does not hold the others up.

@@ -103,20 +103,20 @@ extension LevelDBEngine {
             looked += 1
             scratch.clear(minimumCapacity: value.count)
             scratch.writeBytes(value)
-            let found: HeldRecord?
+            let found: StoredRecord?
             do throws(StorageFailure) {
                 found = try self.listed(scratch, of: name, at: key, shape, &limits)
             } catch {
                 failure = error
                 return .end
             }
-            guard let held = found else {
+            guard let stored = found else {
                 isTooLong = true
                 return .end
             }
-            if case .corrupt = held { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
-            if case .held(let record) = held { onRecord(name, record) }
-            guard let entry = ListedObject(name, held, shape, overBefore: overBefore) else { return .next }
+            if case .corrupt = stored { self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
+            if case .present(let record) = stored { onRecord(name, record) }
+            guard let entry = ListedObject(name, stored, shape, overBefore: overBefore) else { return .next }
             bytes += entry.bytes
             page.entries.append(entry)
             return .next
@@ -129,14 +129,14 @@ extension LevelDBEngine {
     /// Reads as much of a record as a listing needs, and deducts that from `limits`. Returns nil if it exceeds them.
     private func listed(
         _ value: ByteBuffer, of name: ObjectName, at key: ByteBuffer, _ shape: ListShape, _ limits: inout ListingLimits
-    ) throws(StorageFailure) -> HeldRecord? {
+    ) throws(StorageFailure) -> StoredRecord? {
         guard ValuePlace.recordBytes(of: value) <= limits.recordBytesMax else { return nil }
-        let held = try self.record(value, of: name, at: key)
-        guard shape != .heads else { return held }
-        let runBytes = held.runBytes(for: .record)
-        if runBytes == 0 || shape == .digests && limits.verified.contains(name) { return held }
+        let stored = try self.record(value, of: name, at: key)
+        guard shape != .heads else { return stored }
+        let runBytes = stored.runBytes(for: .record)
+        if runBytes == 0 || shape == .digests && limits.verified.contains(name) { return stored }
         guard runBytes <= limits.runBytesMax else { return nil }
         limits.runBytesMax -= runBytes
-        return try self.completed(held, of: name, for: .record)
+        return try self.completed(stored, of: name, for: .record)
     }
 }

@@ -45,7 +45,7 @@ final class Mailbox: @unchecked Sendable {
     private var longWrite: LongWrite?
     /// Whether the taker has postponed a background request. It then takes further pieces only to reach a merge, because a
     /// locked read may be waiting for that.
-    private var holdsBackground = false
+    private var hasPostponedBackground = false
     private var isAbandoned = false
     private var isClosed = false
     /// How many requests must be there before the taker is woken; nil while it is awake.
@@ -109,7 +109,7 @@ final class Mailbox: @unchecked Sendable {
             self.largeServed = self.largePassed
             pthread_cond_signal(self.largeCondition)
         }
-        self.holdsBackground = postponed.hasBackground
+        self.hasPostponedBackground = postponed.hasBackground
         var isLate = false
         while self.count == 0 {
             let isDrained = self.largeNames.isEmpty && postponed.requests.isEmpty
@@ -147,7 +147,7 @@ final class Mailbox: @unchecked Sendable {
 
     /// Whether a piece of background requests can be taken. With the mutex held.
     private var hasBackgroundPiece: Bool {
-        self.holdsBackground
+        self.hasPostponedBackground
             ? self.background.hasMerge(passed: self.largePassed) : self.background.hasPiece(passed: self.largePassed)
     }
 

@@ -239,7 +239,7 @@ package final class StorageThreads: Sendable {
     private static let restEach: Int64 = 1_000_000
     private static let restMax: Int64 = 150_000_000
     /// Large writes wait no longer for tables: whatever is wrong with those, a write finds out.
-    private static let holdMax: Int64 = 4_000_000_000
+    private static let delayMax: Int64 = 4_000_000_000
 
     private func prepareWrites() {
         // On Linux of this thread alone.
@@ -249,7 +249,7 @@ package final class StorageThreads: Sendable {
             while let (requests, isShared) = self.writes.takeLarge() {
                 let began = Mailbox.clock
                 while isShared, !self.engine.keepsValueFiles, self.engine.database.isBusyWithTables,
-                    Mailbox.clock - began < Self.holdMax
+                    Mailbox.clock - began < Self.delayMax
                 { usleep(2_000) }
                 self.writes.handBack(requests, try preparer.prepare(requests, isSteady: isShared))
                 guard let small = self.writes.awaitServed() else { return }

@@ -50,9 +50,9 @@ package struct CommitWriter: ~Copyable {
     var walk: RecordWalk?
     var mayWalk = false
     /// What was looked up ahead for the commit under way.
-    var ahead: [ObjectName: HeldRecord] = [:]
+    var ahead: [ObjectName: StoredRecord] = [:]
     /// The same for its next requests, on a slow disk.
-    var together: [ObjectName: HeldRecord] = [:]
+    var together: [ObjectName: StoredRecord] = [:]
     let lookups = Lookups()
     /// Commits that do without, as a walk was slow.
     var commitsWithoutWalk = 0
@@ -312,8 +312,8 @@ package struct CommitWriter: ~Copyable {
             }
         case .drop(let target, let name, let digest):
             let place = RecordPlace(name, hintFor: target)
-            var found: HeldRecord?
-            if case .hint(let held)? = self.longWrite { found = held }
+            var found: StoredRecord?
+            if case .hint(let stored)? = self.longWrite { found = stored }
             if found == nil { found = try self.current(place, bytesMax: self.shortBytesMax) }
             guard let current = found else { return self.postpone() }
             let drops = RecordRules.mayDrop(current, digest)
@@ -350,10 +350,10 @@ package struct CommitWriter: ~Copyable {
     }
 
     /// What the hint at `place` counts for in the backlog; nil when there is none.
-    mutating func bytes(of place: RecordPlace, _ held: HeldRecord) throws(StorageFailure) -> Int? {
-        switch held {
+    mutating func bytes(of place: RecordPlace, _ stored: StoredRecord) throws(StorageFailure) -> Int? {
+        switch stored {
         case .absent: nil
-        case .held: place.bytes(held)
+        case .present: place.bytes(stored)
         case .corrupt: place.bytes + (try self.engine.storedBytes(place))
         }
     }

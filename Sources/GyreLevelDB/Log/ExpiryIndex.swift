@@ -22,22 +22,22 @@ struct ExpiryIndex {
     /// those are all at the front, where each look for expired objects begins.
     private(set) var firstExpiry = Ending.firstExpiry
 
-    /// Whether an entry comes or goes when `record` takes the place of what was `held`. Living objects without an expiry have none, so the
+    /// Whether an entry comes or goes when `record` takes the place of what was `stored`. Living objects without an expiry have none, so the
     /// usual put is done with this look.
     @inline(__always)
-    static func concerns(_ held: HeldRecord, _ record: ObjectRecord) -> Bool {
+    static func concerns(_ stored: StoredRecord, _ record: ObjectRecord) -> Bool {
         if record.versionCount != 1 || record.hasExpiry { return true }
-        guard case .held(let old) = held else { return false }
+        guard case .present(let old) = stored else { return false }
         return old.versionCount != 1 || old.hasExpiry
     }
 
-    /// The record of `name`, so far what was `held`, becomes `record`, or goes with nil.
+    /// The record of `name`, so far what was `stored`, becomes `record`, or goes with nil.
     mutating func replace(
-        _ name: ObjectName, _ held: HeldRecord, with record: ObjectRecord?, in batch: inout WriteBatch
+        _ name: ObjectName, _ stored: StoredRecord, with record: ObjectRecord?, in batch: inout WriteBatch
     ) {
         let new = record.flatMap { Ending(of: $0) }
         // What a corrupt record was entered as nobody knows; such an entry goes when it is found.
-        if case .held(let old) = held, let before = Ending(of: old) {
+        if case .present(let old) = stored, let before = Ending(of: old) {
             if before != new { self.remove(name, before, in: &batch) }
             batch.garbageBytes += StorageKey.targetBytes + RecordPlace(name).bytes + 8
         }
@@ -138,10 +138,10 @@ extension CommitWriter {
                 page.entries.append(ListedObject(name: entry.name, digest: entry.digest))
                 continue
             }
-            let held = try self.current(RecordPlace(entry.name))
+            let stored = try self.current(RecordPlace(entry.name))
             // An equal digest spares the look into the record.
-            if case .held(let record) = held, record.digest == entry.digest || Ending(of: record) == entry.ending,
-                let listed = ListedObject(entry.name, held, range.shape)
+            if case .present(let record) = stored, record.digest == entry.digest || Ending(of: record) == entry.ending,
+                let listed = ListedObject(entry.name, stored, range.shape)
             {
                 page.entries.append(listed)
             } else {

@@ -14,35 +14,37 @@ extension CommitWriter {
     private static let commitsAfterSlowWalk = 256
 
     /// What stands at `place`, the commit under way included; with `onDisk`, whatever memory holds of what was there before it.
-    mutating func current(_ place: RecordPlace, onDisk: Bool = false) throws(StorageFailure) -> HeldRecord {
+    mutating func current(_ place: RecordPlace, onDisk: Bool = false) throws(StorageFailure) -> StoredRecord {
         try self.current(place, onDisk: onDisk, bytesMax: .max) ?? .corrupt
     }
 
     /// The same, or nil if more than `bytesMax` bytes would have to be read from disk.
     mutating func current(_ place: RecordPlace, onDisk: Bool = false, bytesMax: Int) throws(StorageFailure)
-        -> HeldRecord?
+        -> StoredRecord?
     {
-        if !self.overlay.isEmpty, let record = self.overlay[place] { return record.map(HeldRecord.held) ?? .absent }
+        if !self.overlay.isEmpty, let record = self.overlay[place] {
+            return record.map(StoredRecord.present) ?? .absent
+        }
         if place.target == nil {
-            if !onDisk, let held = self.engine.cache.held(place.name) { return held }
-            if !self.ahead.isEmpty, let held = self.ahead[place.name] { return held }
-            if !self.together.isEmpty, let held = self.together[place.name] { return held }
-            if let held = try self.walked(place.name, bytesMax: bytesMax) { return held }
+            if !onDisk, let stored = self.engine.cache.storedRecord(place.name) { return stored }
+            if !self.ahead.isEmpty, let stored = self.ahead[place.name] { return stored }
+            if !self.together.isEmpty, let stored = self.together[place.name] { return stored }
+            if let stored = try self.walked(place.name, bytesMax: bytesMax) { return stored }
         }
         if let offer = self.offer {
             place.setKey(&self.keyScratch)
-            if try self.engine.stored(self.keyScratch) == offer.stored { return offer.held }
+            if try self.engine.stored(self.keyScratch) == offer.storedValue { return offer.stored }
         }
-        return try self.engine.held(place, scratch: &self.keyScratch, bytesMax: bytesMax)
+        return try self.engine.storedRecord(place, scratch: &self.keyScratch, bytesMax: bytesMax)
     }
 
     /// As far as a walk can tell what stands under `name`.
-    private mutating func walked(_ name: ObjectName, bytesMax: Int) throws(StorageFailure) -> HeldRecord? {
+    private mutating func walked(_ name: ObjectName, bytesMax: Int) throws(StorageFailure) -> StoredRecord? {
         guard self.mayWalk, self.commitsWithoutWalk == 0 else { return nil }
         if self.walk == nil { self.walk = try RecordWalk(self.engine) }
-        let held = try self.walk?.held(name, bytesMax: bytesMax)
-        if case .corrupt? = held { self.engine.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
-        return held
+        let stored = try self.walk?.storedRecord(name, bytesMax: bytesMax)
+        if case .corrupt? = stored { self.engine.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed) }
+        return stored
     }
 
     mutating func endWalk() {
@@ -59,17 +61,18 @@ extension CommitWriter {
         var names: [ObjectName] = []
         for request in requests where !request.isBackground && request.writtenBytes < StorageRequest.largeBytes {
             if case .hint = request { continue }
-            guard let name = request.written, self.ahead[name] == nil, self.engine.cache.held(name) == nil else {
+            guard let name = request.written, self.ahead[name] == nil, self.engine.cache.storedRecord(name) == nil
+            else {
                 continue
             }
             names.append(name)
         }
-        let found = self.lookups.map(names[...]) { [engine = self.engine] name -> HeldRecord? in
+        let found = self.lookups.map(names[...]) { [engine = self.engine] name -> StoredRecord? in
             var scratch = ByteBuffer()
-            return try? engine.held(RecordPlace(name), scratch: &scratch, bytesMax: Lookups.recordBytesMax)
+            return try? engine.storedRecord(RecordPlace(name), scratch: &scratch, bytesMax: Lookups.recordBytesMax)
         }
         self.together = [:]
-        for (name, held) in zip(names, found) { self.together[name] = held }
+        for (name, stored) in zip(names, found) { self.together[name] = stored }
     }
 
     /// Looks up what a commit deletes, in storage order and along one cursor, if it deletes much.
@@ -96,12 +99,12 @@ extension CommitWriter {
         var bytes = 0
         for name in names where bytes < Self.aheadBytesMost {
             // A record that cannot be read is judged where it is looked up alone.
-            switch try walk.held(name, bytesMax: self.shortBytesMax) {
+            switch try walk.storedRecord(name, bytesMax: self.shortBytesMax) {
             case nil, .corrupt: continue
             case .absent: self.ahead[name] = .absent
-            case .held(let record):
+            case .present(let record):
                 bytes += record.body.readableBytes
-                self.ahead[name] = .held(record)
+                self.ahead[name] = .present(record)
             }
         }
     }

@@ -13,7 +13,7 @@ extension CommitWriter {
     /// Decides over what stands at `place` and puts what is to stand there into the batch.
     mutating func change(
         _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0),
-        mayKeepValue: @autoclosure () -> Bool = false, _ decide: (HeldRecord) -> RecordDecision
+        mayKeepValue: @autoclosure () -> Bool = false, _ decide: (StoredRecord) -> RecordDecision
     ) throws(StorageFailure) -> StorageOutcome? {
         guard let current = try self.current(place, bytesMax: self.shortBytesMax) else { return self.postpone() }
         if let offer = self.offer, !offer.follows(current) {
@@ -52,15 +52,15 @@ extension CommitWriter {
             if let place = run.place { self.values.adopt(run: place) }
         }
         if let place = change.valuePlace {
-            self.offer = PreparedWrite(stored: nil, held: change.held, decision: change.decision, place: place)
+            self.offer = PreparedWrite(storedValue: nil, stored: change.stored, decision: change.decision, place: place)
         }
-        let refusal = try self.replace(change.held, with: record, in: change.place, at: change.wall)
+        let refusal = try self.replace(change.stored, with: record, in: change.place, at: change.wall)
         return refusal.map(StorageOutcome.refused) ?? change.decision.outcome
     }
 
     /// Puts `record` into the batch, and updates the counts, the expiry index and the cache. Only a hint can be refused.
     private mutating func replace(
-        _ current: HeldRecord, with record: ObjectRecord, in place: RecordPlace, at wall: WallTime
+        _ current: StoredRecord, with record: ObjectRecord, in place: RecordPlace, at wall: WallTime
     ) throws(StorageFailure) -> StorageRefusal? {
         self.entryScratch.clear()
         var writer = ByteWriter(taking: &self.entryScratch)
@@ -111,19 +111,19 @@ extension CommitWriter {
         self.batch.put(found.entry(of: place.name), keyBytes: ValuePlace.keyBytes)
     }
 
-    /// After the commit under way nothing is left of what was `held` at `place`.
-    mutating func release(_ place: RecordPlace, _ held: HeldRecord) throws(StorageFailure) {
-        switch held {
+    /// After the commit under way nothing is left of what was `stored` at `place`.
+    mutating func release(_ place: RecordPlace, _ stored: StoredRecord) throws(StorageFailure) {
+        switch stored {
         case .absent: return
-        case .held(let record) where record.body.readableBytes <= self.engine.options.storeBytesMax:
-            self.batch.garbageBytes += place.bytes(held)
+        case .present(let record) where record.body.readableBytes <= self.engine.options.storeBytesMax:
+            self.batch.garbageBytes += place.bytes(stored)
             return
-        case .held, .corrupt: break
+        case .present, .corrupt: break
         }
         var found = self.values.place(of: place)
         if found == nil { found = try self.engine.valuePlace(of: place, &self.keyScratch) }
         guard let found else {
-            self.batch.garbageBytes += place.bytes(held)
+            self.batch.garbageBytes += place.bytes(stored)
             return
         }
         self.batch.garbageBytes += place.bytes + ValuePlace.bytes + ValuePlace.entryBytes
@@ -137,13 +137,13 @@ extension CommitWriter {
     {
         self.mayWalk = true
         // All objects are looked up first, because a request can only be postponed as a whole.
-        var found: [HeldRecord?] = []
+        var found: [StoredRecord?] = []
         found.reserveCapacity(objects.count)
         var bytesLeft = self.shortBytesMax
         for object in objects {
-            let held = try self.current(RecordPlace(object.name), onDisk: true, bytesMax: Self.tailBytesMax)
-            found.append(held)
-            guard self.shortBytesMax < .max, let held, let obsolete = ObsoleteEntries(of: held, before: nil) else {
+            let stored = try self.current(RecordPlace(object.name), onDisk: true, bytesMax: Self.tailBytesMax)
+            found.append(stored)
+            guard self.shortBytesMax < .max, let stored, let obsolete = ObsoleteEntries(of: stored, before: nil) else {
                 continue
             }
             if obsolete.range.count > bytesLeft { return self.postpone() }
@@ -151,17 +151,17 @@ extension CommitWriter {
         }
         var removed: [Bool] = []
         removed.reserveCapacity(objects.count)
-        for (object, held) in zip(objects, found) {
-            removed.append(try self.remove(object.name, object.digest, found: held))
+        for (object, stored) in zip(objects, found) {
+            removed.append(try self.remove(object.name, object.digest, found: stored))
         }
         return .removed(removed)
     }
 
-    private mutating func remove(_ name: ObjectName, _ digest: RecordDigest?, found: HeldRecord?)
+    private mutating func remove(_ name: ObjectName, _ digest: RecordDigest?, found: StoredRecord?)
         throws(StorageFailure) -> Bool
     {
         let place = RecordPlace(name)
-        var current: HeldRecord
+        var current: StoredRecord
         // The overlay has the object if the request names it twice.
         if let found, self.overlay[place] == nil {
             current = found
@@ -169,7 +169,9 @@ extension CommitWriter {
             current = try self.current(place, onDisk: true)
         }
         // Whoever asks without a digest could not read what is on disk; what memory holds says nothing of that.
-        if case .corrupt = current, digest != nil, let known = self.engine.cache.record(name) { current = .held(known) }
+        if case .corrupt = current, digest != nil, let known = self.engine.cache.record(name) {
+            current = .present(known)
+        }
         guard RecordRules.mayDrop(digest == nil ? try self.engine.whole(current, of: name) : current, digest) else {
             return false
         }

@@ -39,7 +39,7 @@ struct RecordWalk: ~Copyable {
     }
 
     /// What stands under `name`; nil when it must be looked up otherwise, or has more than `bytesMax` bytes.
-    mutating func held(_ name: ObjectName, bytesMax: Int = .max) throws(StorageFailure) -> HeldRecord? {
+    mutating func storedRecord(_ name: ObjectName, bytesMax: Int = .max) throws(StorageFailure) -> StoredRecord? {
         self.lookups += 1
         guard !self.isOver, self.seeks <= Self.seeksMax + self.lookups / Self.lookupsPerSeek else { return nil }
         swap(&self.key, &self.last)

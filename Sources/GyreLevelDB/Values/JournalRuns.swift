@@ -7,14 +7,14 @@ import Synchronization
 /// The record of a journal has only its last entries; those before lie in runs of their own (`StorageTable.journals`), which are written once.
 /// So a put that appends writes a few KiB, however long the journal is.
 extension LevelDBEngine {
-    /// The answer to a read of what was `held`.
-    func outcome(ofReading held: HeldRecord, of name: ObjectName, _ depth: ReadDepth) throws(StorageFailure)
+    /// The answer to a read of what was `stored`.
+    func outcome(ofReading stored: StoredRecord, of name: ObjectName, _ depth: ReadDepth) throws(StorageFailure)
         -> StorageOutcome
     {
-        guard case .tail(let mark) = depth, mark.isPage, case .held(let record) = held,
+        guard case .tail(let mark) = depth, mark.isPage, case .present(let record) = stored,
             record.startMissing(for: depth) != nil, let journal = Siblings(journal: record.body),
             let version = journal.versions.first
-        else { return RecordRules.read(try self.completed(held, of: name, for: depth), depth: depth) }
+        else { return RecordRules.read(try self.completed(stored, of: name, for: depth), depth: depth) }
         let wanted = version.page(mark)
         let end = min(wanted.upperBound, version.journalStart.length + version.bytesMissing)
         var page = ByteBufferAllocator().buffer(capacity: wanted.count)
@@ -29,20 +29,22 @@ extension LevelDBEngine {
         return .record(journal.with(entries: page).encoded, record.digest)
     }
 
-    /// What was `held`, with as much of its journal as a read wants.
-    func completed(_ held: HeldRecord, of name: ObjectName, for depth: ReadDepth) throws(StorageFailure) -> HeldRecord {
-        var held = held
-        while case .held(let record) = held, let start = record.startMissing(for: depth) {
-            if let longer = try self.completed(record, of: name, from: start) { return .held(longer) }
+    /// What was `stored`, with as much of its journal as a read wants.
+    func completed(_ stored: StoredRecord, of name: ObjectName, for depth: ReadDepth) throws(StorageFailure)
+        -> StoredRecord
+    {
+        var stored = stored
+        while case .present(let record) = stored, let start = record.startMissing(for: depth) {
+            if let longer = try self.completed(record, of: name, from: start) { return .present(longer) }
             // The journal may have been replaced since its record was read.
             var scratch = ByteBuffer()
-            held = try self.held(RecordPlace(name), scratch: &scratch)
-            if case .held(let latest) = held, latest.body == record.body {
+            stored = try self.storedRecord(RecordPlace(name), scratch: &scratch)
+            if case .present(let latest) = stored, latest.body == record.body {
                 self.counters.corruptRecords.wrappingAdd(1, ordering: .relaxed)
                 return .corrupt
             }
         }
-        return held
+        return stored
     }
 
     /// A tail with the runs from `start` on; nil where they do not fit. Whoever wants less than all checks the entries by its own mark.
@@ -62,11 +64,12 @@ extension LevelDBEngine {
         return tail.with(journal, entries: entries)
     }
 
-    /// What is `held` with all of its journal. The commit under way must not have changed its runs.
-    func whole(_ held: HeldRecord, of name: ObjectName, in view: StoreView? = nil) throws(StorageFailure) -> HeldRecord
+    /// What is `stored` with all of its journal. The commit under way must not have changed its runs.
+    func whole(_ stored: StoredRecord, of name: ObjectName, in view: StoreView? = nil) throws(StorageFailure)
+        -> StoredRecord
     {
-        guard case .held(let record) = held, held.mayHaveRuns else { return held }
-        return try self.completed(record, of: name, from: 0, in: view).map(HeldRecord.held) ?? .corrupt
+        guard case .present(let record) = stored, stored.mayHaveRuns else { return stored }
+        return try self.completed(record, of: name, from: 0, in: view).map(StoredRecord.present) ?? .corrupt
     }
 
     /// Appends the bytes of a journal from `start` to `end`, and stops early at a run that is missing or unreadable.
@@ -117,12 +120,12 @@ extension LevelDBEngine {
         func visit(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> ScanStep {
             let isLong = key.count == prefix.count + 12
             guard key.count == prefix.count + 4 || isLong, key.starts(with: prefix) else { return .end }
-            let own =
+            let runEnd =
                 isLong
                 ? Int(clamping: UInt64(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count + 4, as: UInt64.self)))
                 : Int(UInt32(bigEndian: key.loadUnaligned(fromByteOffset: prefix.count, as: UInt32.self)))
-            if let run = transform(own, value) { runs.append(run) }
-            return own < end ? .next : .end
+            if let run = transform(runEnd, value) { runs.append(run) }
+            return runEnd < end ? .next : .end
         }
         if let view {
             // A view remembers damage, and is then rejected as a whole.
@@ -141,24 +144,24 @@ extension LevelDBEngine {
     }
 }
 
-extension HeldRecord {
+extension StoredRecord {
     var mayHaveRuns: Bool {
         switch self {
         case .absent: false
-        case .held(let record): Siblings.isTail(record.body)
+        case .present(let record): Siblings.isTail(record.body)
         case .corrupt: true
         }
     }
 
     /// The length of the record without its runs.
     var bodyBytes: Int {
-        guard case .held(let record) = self else { return 0 }
+        guard case .present(let record) = self else { return 0 }
         return record.body.readableBytes
     }
 
     /// How many bytes a read of this depth takes from runs.
     func runBytes(for depth: ReadDepth) -> Int {
-        guard case .held(let record) = self, let start = record.startMissing(for: depth),
+        guard case .present(let record) = self, let start = record.startMissing(for: depth),
             let version = Siblings(journal: record.body)?.versions.first
         else { return 0 }
         let bytes = version.journalStart.length + version.bytesMissing - start

@@ -31,11 +31,12 @@ extension LevelDBEngine {
     }
 
     /// The record of `name`, for which LevelDB had `value` under `key`, from wherever its bytes lie.
-    func record(_ value: ByteBuffer, of name: ObjectName, at key: ByteBuffer) throws(StorageFailure) -> HeldRecord {
+    func record(_ value: ByteBuffer, of name: ObjectName, at key: ByteBuffer) throws(StorageFailure) -> StoredRecord {
         var value = value
         while let place = ValuePlace(value) {
-            if let bytes = try self.values.read(place), case .held(let record) = RecordFormat.read(bytes, name: name) {
-                return .held(record)
+            if let bytes = try self.values.read(place), case .present(let record) = RecordFormat.read(bytes, name: name)
+            {
+                return .present(record)
             }
             // It may have been replaced since LevelDB was asked, and its room given back.
             switch try self.stored(key) {

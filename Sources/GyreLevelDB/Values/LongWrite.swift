@@ -10,7 +10,7 @@ enum LongWrite: Sendable {
     struct Change: Sendable {
         let place: RecordPlace
         let wall: WallTime
-        let held: HeldRecord
+        let stored: StoredRecord
         var decision: RecordDecision
         var obsoleteRuns: [ObsoleteRun] = []
         var newRuns: [NewRun] = []
@@ -22,7 +22,7 @@ enum LongWrite: Sendable {
 
     indirect case change(Change)
     /// The hint that the request wants to drop.
-    case hint(HeldRecord)
+    case hint(StoredRecord)
     /// The runs of the objects that the request wants to remove.
     case removal([ObjectName: [ObsoleteRun]])
     /// The objects in the range of a listing that were found intact, including their runs.
@@ -48,17 +48,18 @@ struct LongWritePreparer: ~Copyable {
             var verified: Set<ObjectName> = []
             _ = try self.engine.list(range) { name, _ in verified.insert(name) }
             return .listing(verified: verified)
-        case .hint(_, .drop(let target, let name, _)): return .hint(try self.held(RecordPlace(name, hintFor: target)))
+        case .hint(_, .drop(let target, let name, _)):
+            return .hint(try self.storedRecord(RecordPlace(name, hintFor: target)))
         case .heal(_, let name, let record):
-            let held = try self.held(RecordPlace(name))
-            let rule = try WriteRule(healing: held, of: name, with: record, isCommitted: true, in: self.engine)
-            return .change(try self.change(held, by: rule))
+            let stored = try self.storedRecord(RecordPlace(name))
+            let rule = try WriteRule(healing: stored, of: name, with: record, isCommitted: true, in: self.engine)
+            return .change(try self.change(stored, by: rule))
         default:
             guard let rule = WriteRule(request) else {
                 preconditionFailure("the writer postpones only requests that read or change records")
             }
-            let held = try self.held(rule.place)
-            return .change(try self.change(held, by: rule))
+            let stored = try self.storedRecord(rule.place)
+            return .change(try self.change(stored, by: rule))
         }
     }
 
@@ -66,26 +67,27 @@ struct LongWritePreparer: ~Copyable {
     mutating func end() { self.values.end() }
 
     /// Like the writer, this prefers the cache, which may still have a record that is damaged on disk.
-    private func held(_ place: RecordPlace) throws(StorageFailure) -> HeldRecord {
-        if place.target == nil, let held = self.engine.cache.held(place.name) { return held }
+    private func storedRecord(_ place: RecordPlace) throws(StorageFailure) -> StoredRecord {
+        if place.target == nil, let stored = self.engine.cache.storedRecord(place.name) { return stored }
         var scratch = ByteBuffer()
-        return try self.engine.held(place, scratch: &scratch)
+        return try self.engine.storedRecord(place, scratch: &scratch)
     }
 
-    private mutating func change(_ held: HeldRecord, by rule: WriteRule) throws(StorageFailure) -> LongWrite.Change {
+    private mutating func change(_ stored: StoredRecord, by rule: WriteRule) throws(StorageFailure) -> LongWrite.Change
+    {
         let name = rule.place.name
         let isObject = rule.place.target == nil
-        var change = LongWrite.Change(place: rule.place, wall: rule.wall, held: held, decision: rule.decide(held))
-        if isObject, let next = change.decision.write, let obsolete = ObsoleteEntries(of: held, before: next) {
+        var change = LongWrite.Change(place: rule.place, wall: rule.wall, stored: stored, decision: rule.decide(stored))
+        if isObject, let next = change.decision.write, let obsolete = ObsoleteEntries(of: stored, before: next) {
             if obsolete.mayBePart(of: next, mayKeepValue: rule.mayKeepValue) {
-                change.decision = rule.decide(try self.engine.whole(held, of: name))
+                change.decision = rule.decide(try self.engine.whole(stored, of: name))
             }
             if change.decision.write != nil { change.obsoleteRuns = try self.engine.runs(of: name, with: obsolete) }
         }
         guard var record = change.decision.write else { return change }
         if isObject {
             let storeBytesMax = self.engine.options.storeBytesMax
-            change.newRuns = try self.values.seal(&record, after: held, of: name, storeBytesMax: storeBytesMax)
+            change.newRuns = try self.values.seal(&record, after: stored, of: name, storeBytesMax: storeBytesMax)
         }
         change.record = record
         if self.engine.keepsApart(record) { change.valuePlace = try self.values.append(record, at: rule.place) }
@@ -98,8 +100,10 @@ struct LongWritePreparer: ~Copyable {
         var scratch = ByteBuffer()
         for name in names {
             let place = RecordPlace(name)
-            guard let held = try self.engine.held(place, scratch: &scratch, bytesMax: CommitWriter.tailBytesMax),
-                let obsolete = ObsoleteEntries(of: held, before: nil)
+            guard
+                let stored = try self.engine.storedRecord(
+                    place, scratch: &scratch, bytesMax: CommitWriter.tailBytesMax),
+                let obsolete = ObsoleteEntries(of: stored, before: nil)
             else { continue }
             runs[name] = try self.engine.runs(of: name, with: obsolete)
         }

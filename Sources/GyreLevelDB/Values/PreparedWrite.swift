@@ -7,17 +7,17 @@ import NIOCore
 ///
 /// It only saves the writer work: where that finds something else, it decides anew, and the record is garbage.
 struct PreparedWrite {
-    /// What LevelDB had; nil where `held` is what an earlier write of the same piece leaves.
-    let stored: LevelDBEngine.StoredValue?
-    let held: HeldRecord
+    /// What LevelDB had; nil where `stored` is what an earlier write of the same piece leaves.
+    let storedValue: LevelDBEngine.StoredValue?
+    let stored: StoredRecord
     let decision: RecordDecision
     let place: ValuePlace
 
     /// Whether it was decided over this.
-    func follows(_ current: HeldRecord) -> Bool {
-        switch (self.held, current) {
+    func follows(_ current: StoredRecord) -> Bool {
+        switch (self.stored, current) {
         case (.absent, .absent): true
-        case (.held(let one), .held(let other)):
+        case (.present(let one), .present(let other)):
             one.digest == other.digest && one.body.readableBytes == other.body.readableBytes
         default: false
         }
@@ -27,7 +27,7 @@ struct PreparedWrite {
 /// Does ahead of the writer what takes long about large writes: reading, copying, hashing, and the way to the disk. Confined to its thread.
 struct WritePreparer: ~Copyable {
     /// What the writes of a piece replace stays in memory until its commit; from so many bytes on the writer does the rest.
-    private static let heldBytesMost = 32 << 20
+    private static let storedBytesMax = 32 << 20
 
     private let engine: LevelDBEngine
     private var values: ValueWriter
@@ -44,24 +44,25 @@ struct WritePreparer: ~Copyable {
         let least =
             self.engine.options.durability == .always ? StorageRequest.largeBytes : StorageRequest.largePieceBytes
         var prepared: [Int: PreparedWrite] = [:]
-        var latest: [RecordPlace: HeldRecord] = [:]
-        var heldBytes = 0
+        var latest: [RecordPlace: StoredRecord] = [:]
+        var storedBytes = 0
         self.values.pace = isSteady ? .steady : .early
         for (index, request) in requests.enumerated()
-        where request.writtenBytes >= least && heldBytes < Self.heldBytesMost {
+        where request.writtenBytes >= least && storedBytes < Self.storedBytesMax {
             guard !Self.bringsJournal(request), let rule = WriteRule(request) else { continue }
             let place = rule.place
-            var (stored, held): (LevelDBEngine.StoredValue?, HeldRecord) = (nil, .absent)
-            if let earlier = latest[place] { held = earlier } else { (stored, held) = try self.find(place) }
-            guard !held.mayHaveRuns else { continue }
-            let decision = rule.decide(held)
+            var (storedValue, stored): (LevelDBEngine.StoredValue?, StoredRecord) = (nil, .absent)
+            if let earlier = latest[place] { stored = earlier } else { (storedValue, stored) = try self.find(place) }
+            guard !stored.mayHaveRuns else { continue }
+            let decision = rule.decide(stored)
             guard let record = decision.write, record.body.readableBytes > self.engine.options.storeBytesMax,
                 !Siblings.isJournal(record.body)
             else { continue }
-            if case .held(let old) = held { heldBytes += old.body.readableBytes }
-            latest[place] = .held(record)
+            if case .present(let old) = stored { storedBytes += old.body.readableBytes }
+            latest[place] = .present(record)
             prepared[index] = PreparedWrite(
-                stored: stored, held: held, decision: decision, place: try self.values.append(record, at: place))
+                storedValue: storedValue, stored: stored, decision: decision,
+                place: try self.values.append(record, at: place))
         }
         try self.values.flush(isSynced: true)
         return prepared
@@ -70,7 +71,7 @@ struct WritePreparer: ~Copyable {
     /// The piece is committed. Until then its file is not looked through, since LevelDB does not know what lives in it.
     mutating func end() { self.values.end() }
 
-    private func find(_ place: RecordPlace) throws(StorageFailure) -> (LevelDBEngine.StoredValue?, HeldRecord) {
+    private func find(_ place: RecordPlace) throws(StorageFailure) -> (LevelDBEngine.StoredValue?, StoredRecord) {
         var key = ByteBuffer()
         place.setKey(&key)
         let stored = try self.engine.stored(key)

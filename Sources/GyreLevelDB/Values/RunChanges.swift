@@ -10,10 +10,10 @@ struct ObsoleteEntries {
     /// Whether the journal is removed or replaced, or gets a sibling. Otherwise it is only trimmed.
     private let endsJournal: Bool
 
-    /// Nil if all runs stay when `next` follows what is `held`. A `next` of nil stands for the removal of the object.
-    init?(of held: HeldRecord, before next: ObjectRecord?) {
-        guard held.mayHaveRuns else { return nil }
-        guard case .held(let record) = held, let old = Siblings(journal: record.body)?.versions.first else {
+    /// Nil if all runs stay when `next` follows what is `stored`. A `next` of nil stands for the removal of the object.
+    init?(of stored: StoredRecord, before next: ObjectRecord?) {
+        guard stored.mayHaveRuns else { return nil }
+        guard case .present(let record) = stored, let old = Siblings(journal: record.body)?.versions.first else {
             self.range = 0..<Int.max
             self.endsJournal = true
             return
@@ -86,16 +86,18 @@ extension ValueWriter {
     /// A run is freed only when its journal has dropped all of it, so those of a large journal are kept short.
     private static let largeRunBytesMax = 1 << 20
 
-    /// Moves the earlier entries of a journal from `record`, which follows what was `held`, into runs. A run of more
+    /// Moves the earlier entries of a journal from `record`, which follows what was `stored`, into runs. A run of more
     /// than `storeBytesMax` is written to the value file.
-    mutating func seal(_ record: inout ObjectRecord, after held: HeldRecord, of name: ObjectName, storeBytesMax: Int)
+    mutating func seal(
+        _ record: inout ObjectRecord, after stored: StoredRecord, of name: ObjectName, storeBytesMax: Int
+    )
         throws(StorageFailure) -> [NewRun]
     {
         guard record.body.readableBytes > Self.tailBytesMost, let journal = Siblings(journal: record.body),
             let version = journal.versions.first, let mark = version.journal
         else { return [] }
         var new = 0
-        if case .held(let old) = held, let before = Siblings(journal: old.body)?.versions.first?.journal {
+        if case .present(let old) = stored, let before = Siblings(journal: old.body)?.versions.first?.journal {
             new = version.bytes(after: before)
         }
         var kept = version.value

@@ -9,7 +9,7 @@ struct WriteRule {
     private(set) var wall = WallTime(milliseconds: 0)
     /// See `Update.mayKeepValue`.
     private(set) var mayKeepValue = false
-    let decide: (HeldRecord) -> RecordDecision
+    let decide: (StoredRecord) -> RecordDecision
 
     /// Nil for a request that does not change exactly one record, and for a heal, whose rule depends on the disk.
     init?(_ request: StorageRequest) {
@@ -40,24 +40,24 @@ struct WriteRule {
         }
     }
 
-    /// The rule for healing what is `held` with `record`. It `isCommitted` unless the commit under way has written it.
+    /// The rule for healing what is `stored` with `record`. It `isCommitted` unless the commit under way has written it.
     init(
-        healing held: HeldRecord, of name: ObjectName, with record: ByteBuffer, isCommitted: Bool,
+        healing stored: StoredRecord, of name: ObjectName, with record: ByteBuffer, isCommitted: Bool,
         in engine: LevelDBEngine
     )
         throws(StorageFailure)
     {
         self.place = RecordPlace(name)
         var scratch = ByteBuffer()
-        if case .held = held, case .corrupt = try engine.whole(held, of: name) {
+        if case .present = stored, case .corrupt = try engine.whole(stored, of: name) {
             self.decide = { _ in RecordRules.merge(.corrupt, record, name: name, heals: true) }
         } else if isCommitted, engine.cache.record(name) != nil,
-            case .corrupt = try engine.held(RecordPlace(name), scratch: &scratch)
+            case .corrupt = try engine.storedRecord(RecordPlace(name), scratch: &scratch)
         {
             // The damaged record is still in memory, and is written again.
-            self.decide = { held in
-                guard case .held(let known) = held else {
-                    return RecordRules.merge(held, record, name: name, heals: true)
+            self.decide = { stored in
+                guard case .present(let known) = stored else {
+                    return RecordRules.merge(stored, record, name: name, heals: true)
                 }
                 return RecordRules.restore(known, record, name: name)
             }

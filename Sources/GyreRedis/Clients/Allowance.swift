@@ -43,13 +43,13 @@ package final class Allowance: Rights {
         }
     }
 
-    private static func holdsCode(_ bucket: ByteBuffer) -> Bool {
+    private static func storesCode(_ bucket: ByteBuffer) -> Bool {
         bucket == ScriptStore.bucket || bucket == FunctionCatalog.bucket
     }
 
     /// The buckets of scripts and functions are everybody's, though a grant on `redis:*` covers their names.
     private func lack(onScripts need: AccessNeed, of name: UserName) -> String? {
-        guard case .bucket(let permissions, let bucket) = need, Self.holdsCode(bucket),
+        guard case .bucket(let permissions, let bucket) = need, Self.storesCode(bucket),
             permissions.contains(.write), self.rights.objection(to: .everywhere(.write), of: name) != nil
         else { return nil }
         return self.rights.objection(to: .everywhere(.admin), of: name)
@@ -57,7 +57,7 @@ package final class Allowance: Rights {
 
     /// What a user without rules may do with a bucket for certain.
     package func plainPermissions(on bucket: ByteBuffer) -> Permissions {
-        Self.holdsCode(bucket) ? [] : self.rights.permissions(on: bucket)
+        Self.storesCode(bucket) ? [] : self.rights.permissions(on: bucket)
     }
 
     private func lacks(_ what: String) -> String {
@@ -87,7 +87,7 @@ package final class Allowance: Rights {
         if bucket.readableBytesView.elementsEqual(RestoreNoteKeys.bucket.utf8) {
             return key?.readableBytesView.starts(with: RestoreNoteKeys.prefix.utf8) ?? true
         }
-        return bucket == SegmentID.bucket || Self.holdsCode(bucket) && permissions.contains(.write)
+        return bucket == SegmentID.bucket || Self.storesCode(bucket) && permissions.contains(.write)
     }
 
     private func matches(_ key: ByteBuffer, _ permissions: Permissions) -> Bool {
@@ -208,13 +208,15 @@ package final class Allowance: Rights {
         let isAllowed: Bool
         switch command.name {
         case "publish" where arguments.count > 1, "spublish" where arguments.count > 1:
-            if Notifications.isOwn(arguments[1]) { return "clients cannot publish on keyspace notification channels" }
+            if Notifications.isNotificationChannel(arguments[1]) {
+                return "clients cannot publish on keyspace notification channels"
+            }
             isAllowed = self.allows(channel: arguments[1])
         case "subscribe", "ssubscribe": isAllowed = arguments.from(1).allSatisfy { self.hears(nil, on: $0) }
         case "psubscribe":
             // This only spares a client the wait for nothing: each message is asked for by itself.
-            let own = self.rights.rules.channels ?? []
-            isAllowed = arguments.from(1).allSatisfy { own.contains($0) || self.allows(channel: $0) }
+            let patterns = self.rights.rules.channels ?? []
+            isAllowed = arguments.from(1).allSatisfy { patterns.contains($0) || self.allows(channel: $0) }
         default: isAllowed = true
         }
         return isAllowed ? nil : self.lacks("access one of the channels used as arguments")
@@ -230,7 +232,7 @@ package final class Allowance: Rights {
     private func hears(_ message: ByteBuffer?, on channel: ByteBuffer) -> Bool {
         if self.holder == .owner { return true }
         guard self.rights.isEnabled, self.hasDatabase, self.allows(channel: channel) else { return false }
-        guard Notifications.isOwn(channel) else { return true }
+        guard Notifications.isNotificationChannel(channel) else { return true }
         guard let (bucket, key) = Notifications.subject(of: channel),
             !self.rights.permissions(on: bucket).isDisjoint(with: [.read, .list])
         else { return false }

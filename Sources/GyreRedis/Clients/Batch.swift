@@ -73,7 +73,7 @@ final class Batch: Work {
         var scripts: [Script] = []
         for part in parts {
             switch part {
-            case .command(_, _, let own): names.formUnion(own)
+            case .command(_, _, let commandNames): names.formUnion(commandNames)
             case .script(let script):
                 names.formUnion(script.names)
                 scripts.append(script)

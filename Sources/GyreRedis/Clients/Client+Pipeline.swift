@@ -27,20 +27,20 @@ extension Client {
         let bytes = reply.bytesExpected
         let command = PendingCommand(.none, .other, bytes: isCharged ? bytes : 0, of: self)
         (command.reply, command.replyBytes) = (reply, bytes)
-        self.heldBytes += bytes
+        self.bufferedBytes += bytes
         self.pipeline.append(command)
         return command
     }
 
-    /// Keeps the place of a reply that comes later; returns what takes it. With `holdsUp` no further command is run until then.
-    package func replyLater(version: ProtocolVersion? = nil, holdsUp: Bool = false) -> (Reply) -> Void {
+    /// Keeps the place of a reply that comes later; returns what takes it. With `pausesClient` no further command is run until then.
+    package func replyLater(version: ProtocolVersion? = nil, pausesClient: Bool = false) -> (Reply) -> Void {
         let command = PendingCommand(.none, .other, bytes: 0, version: version, of: self)
         command.row = self.uncounted.take()
         if self.service.slowLog.recordsCommands, command.row != nil { command.slowLogCandidate = self.dispatched }
         self.pipeline.append(command)
-        if holdsUp { self.isHeldUp = true }
+        if pausesClient { self.isPaused = true }
         return { reply in
-            if holdsUp { self.isHeldUp = false }
+            if pausesClient { self.isPaused = false }
             self.complete(command, reply)
         }
     }
@@ -81,7 +81,7 @@ extension Client {
         self.pipeline.touch(command, .none)
         command.joinable = nil
         (command.readsEarlierWrite, command.replyBytes, command.values) = (true, written.readableBytes, 0)
-        self.heldBytes += written.readableBytes
+        self.bufferedBytes += written.readableBytes
         self.expectedValues -= 1
     }
 
@@ -92,7 +92,7 @@ extension Client {
             return self.noteWaiting(command, joinable: nil)
         }
         var names: [ObjectName] = []
-        if case .command(_, _, let own) = part { names = own }
+        if case .command(_, _, let commandNames) = part { names = commandNames }
         self.noteWaiting(
             command,
             joinable: Joinable(
@@ -137,13 +137,13 @@ extension Client {
     /// Begins a command, or lets it wait; returns the command that it waits for.
     @discardableResult
     func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) -> PendingCommand? {
-        if let held = self.heldWrite {
+        if let delayed = self.delayedWrite {
             // Waiting gains nothing unless the next write would otherwise need a commit of its own.
-            let needsOwnCommit = command.access.isWrite && command.access.follows(held.access)
-            if held.followers.isEmpty, !needsOwnCommit { self.releaseHeldWrite() }
+            let needsOwnCommit = command.access.isWrite && command.access.follows(delayed.access)
+            if delayed.followers.isEmpty, !needsOwnCommit { self.releaseDelayedWrite() }
         } else if self.hasMoreInput, self.pipeline.count == 1, command.mayLeadGroup {
             command.start = start
-            self.heldWrite = command
+            self.delayedWrite = command
             return nil
         }
         if let stages = command.stages, !stages.add(command) {
@@ -162,11 +162,11 @@ extension Client {
     /// The connection has run all commands that it has, or may run no more for now.
     package func endInput() {
         self.hasMoreInput = false
-        self.releaseHeldWrite()
+        self.releaseDelayedWrite()
     }
 
-    private func releaseHeldWrite() {
-        if let held = self.heldWrite.take() { self.resume(held) }
+    private func releaseDelayedWrite() {
+        if let delayed = self.delayedWrite.take() { self.resume(delayed) }
     }
 
     private func start(_ command: PendingCommand, _ start: PendingCommand.Start) {
@@ -210,7 +210,7 @@ extension Client {
         let host = self.service.host
         self.pipeline.touch(command, .none)
         self.expectedValues -= command.values
-        self.heldBytes -= command.replyBytes
+        self.bufferedBytes -= command.replyBytes
         let took = host.instant.since(command.startedAt)
         host.record(command.operation, response, isError: reply.isError, bytes: command.request.bytes, took: took)
         if let row = command.row { self.statistics.count(row, reply, took: command.isBlocking ? .zero : took) }
@@ -224,12 +224,12 @@ extension Client {
         if command === self.pipeline.first {
             self.send(reply, of: command)
             while let next = self.pipeline.first, let reply = next.reply {
-                self.heldBytes -= next.replyBytes
+                self.bufferedBytes -= next.replyBytes
                 self.send(reply, of: next)
             }
         } else {
             (command.reply, command.replyBytes) = (reply, reply.bytesExpected)
-            self.heldBytes += command.replyBytes
+            self.bufferedBytes += command.replyBytes
         }
         if !command.followers.isEmpty { self.resumeFollowers(of: command, written: reply.isError ? nil : written) }
         guard command.outlivesClient, self.outliving > 0 else { return }
@@ -252,7 +252,7 @@ extension Client {
         if let written { return self.complete(command, .bulk(written)) }
         guard self.pipeline.contains(command) else { return }
         // The write did not happen, or not for certain: the read has to be done. It must not show what came behind it.
-        self.heldBytes -= command.replyBytes
+        self.bufferedBytes -= command.replyBytes
         (command.readsEarlierWrite, command.replyBytes) = (false, 0)
         guard !self.pipeline.isOvertaken(command) else {
             return self.complete(
@@ -272,7 +272,7 @@ extension Client {
         if command.releasesMessages { self.releaseMessages() }
         self.tracker?.sendDue()
         guard command.refusedBehind > 0 else { return }
-        self.heldBytes -= command.refusedBehind * Reply.overloaded.bytesExpected
+        self.bufferedBytes -= command.refusedBehind * Reply.overloaded.bytesExpected
         self.connection?.writeOverloaded(times: command.refusedBehind)
     }
 }

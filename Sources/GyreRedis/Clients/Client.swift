@@ -23,10 +23,10 @@ package final class Client {
     /// Calls off the end of a large transaction that is left open.
     private var cancelExpiry: (() -> Void)?
     /// Bytes of replies that are known and wait for an earlier one.
-    package internal(set) var heldBytes = 0 {
-        didSet { self.held.bytes = self.heldBytes > Reservation.freeBytes ? self.heldBytes : 0 }
+    package internal(set) var bufferedBytes = 0 {
+        didSet { self.bufferedReservation.bytes = self.bufferedBytes > Reservation.freeBytes ? self.bufferedBytes : 0 }
     }
-    private var held: Reservation
+    private var bufferedReservation: Reservation
     /// Bytes of replies that its connection keeps, as far as they count in the memory.
     package var unreadBytes = 0
     /// Values that are likely to be in the replies that are waited for.
@@ -40,7 +40,7 @@ package final class Client {
     /// How long those values are likely to be.
     package var pace = AnswerPace()
     /// Whether something is under way beside which no further command may be run.
-    package internal(set) var isHeldUp = false
+    package internal(set) var isPaused = false
     /// Its last command, and when that came.
     package private(set) var last: (command: Command?, at: Instant)
     /// What followed its last command, if that takes subcommands.
@@ -54,7 +54,7 @@ package final class Client {
     /// Whether the connection has more input, and will call `endInput` once it has run the commands in it.
     package var hasMoreInput = false
     /// The first write of a pipeline, while it waits for the commands that may share its transaction.
-    var heldWrite: PendingCommand?
+    var delayedWrite: PendingCommand?
     /// Commands that are not over and are done though the client is gone.
     package internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
     /// What it waits for with a command such as `BLPOP`.
@@ -73,7 +73,7 @@ package final class Client {
         self.state = ClientState(number: number, client: service.clientNumber, cluster: service.clusterMode.newSession)
         self.requests = Account(most: .max, of: service.requests)
         self.queued = Reservation(in: self.requests)
-        self.held = Reservation(in: service.memory)
+        self.bufferedReservation = Reservation(in: service.memory)
         service.clients[number] = ClientReference(client: self)
     }
 
@@ -157,7 +157,7 @@ package final class Client {
         guard !self.state.isSilent else { return }
         guard let last = self.pipeline.last else { return self.connection?.writeOverloaded(times: 1) ?? () }
         last.refusedBehind += 1
-        self.heldBytes += Reply.overloaded.bytesExpected
+        self.bufferedBytes += Reply.overloaded.bytesExpected
     }
 
     /// Counts what waits for `EXEC`, and the watched keys. Much of that is kept for a while only.
@@ -224,9 +224,9 @@ package final class Client {
                 }
             }
             // A client that hears itself gets the reply first.
-            let holds = self.holdMessages()
+            let delaysMessages = self.delayMessages()
             self.reply(publish())
-            if holds { self.releaseMessages() }
+            if delaysMessages { self.releaseMessages() }
         }
     }
 
@@ -334,8 +334,8 @@ package final class Client {
     /// Forgets the commands whose replies are not sent.
     package func dropPending() {
         self.pipeline.removeAll()
-        self.heldWrite = nil
-        (self.expectedValues, self.heldBytes, self.outliving) = (0, 0, 0)
+        self.delayedWrite = nil
+        (self.expectedValues, self.bufferedBytes, self.outliving) = (0, 0, 0)
     }
 }
 

@@ -40,8 +40,8 @@ final class ExecStages {
         if self.count.isMultiple(of: Self.commandsMax) { self.floor = self.stages.count }
         var stage = max(self.floor, access.token.map { self.stageOfKey[$0] ?? 0 } ?? self.stages.count - 1)
         if self.feedsConsumers {
-            let isOwn = access.token != nil && access.token == self.lastWrite.token
-            stage = max(stage, 1 + (isOwn ? self.lastOtherWrite : self.lastWrite.stage))
+            let isSameKey = access.token != nil && access.token == self.lastWrite.token
+            stage = max(stage, 1 + (isSameKey ? self.lastOtherWrite : self.lastWrite.stage))
         }
         if let token = access.token {
             self.stageOfKey[token] = stage

@@ -14,7 +14,7 @@ package struct PasswordRules: Sendable {
     }
 
     /// A secret that the user has after some of the edits.
-    private struct Held {
+    private struct Credential {
         let secret: StoredSecret
         var isNew = true
         /// The password, if this command has added it.
@@ -81,32 +81,34 @@ package struct PasswordRules: Sendable {
     func changes(_ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]]) throws(ReplyError) -> [UserChange] {
         precondition(hashed.count == self.added.count, "every new password must be hashed")
         let existing = self.removesAll ? [] : self.before
-        var held = existing.map { Held(secret: $0, isNew: false) }
+        var credentials = existing.map { Credential(secret: $0, isNew: false) }
         var hashed = hashed[...]
         for edit in self.edits {
-            let count = held.count
+            let count = credentials.count
             switch edit {
-            case .add(let password): held.append(Held(secret: hashed.removeFirst(), password: password))
-            case .addHash(let secret): held.append(Held(secret: secret))
+            case .add(let password): credentials.append(Credential(secret: hashed.removeFirst(), password: password))
+            case .addHash(let secret): credentials.append(Credential(secret: secret))
             case .remove(let password):
-                held.removeAll { $0.password == password || matches[password, default: []].contains($0.secret) }
-                guard held.count < count else { throw RuleError(Self.missing).reply(naming: "'<(hidden)'") }
+                credentials.removeAll { $0.password == password || matches[password, default: []].contains($0.secret) }
+                guard credentials.count < count else { throw RuleError(Self.missing).reply(naming: "'<(hidden)'") }
             case .removeHash(let secret):
-                held.removeAll { $0.secret == secret }
-                guard held.count < count else { throw Self.missingHash(among: held).reply(naming: "'!(hidden)'") }
+                credentials.removeAll { $0.secret == secret }
+                guard credentials.count < count else {
+                    throw Self.missingHash(among: credentials).reply(naming: "'!(hidden)'")
+                }
             }
         }
-        let kept = held.filter { !$0.isNew }.map(\.secret)
+        let kept = credentials.filter { !$0.isNew }.map(\.secret)
         var changes: [UserChange] = self.removesAll ? [.removeSecrets] : []
         changes += existing.filter { !kept.contains($0) }.map { .removeSecret($0) }
-        changes += held.filter(\.isNew).map { .addSecret($0.secret) }
+        changes += credentials.filter(\.isNew).map { .addSecret($0.secret) }
         return changes
     }
 
     private static let missing = "The password you are trying to remove from the user does not exist"
 
-    private static func missingHash(among held: [Held]) -> RuleError {
-        guard held.contains(where: { if case .password = $0.secret { true } else { false } }) else {
+    private static func missingHash(among credentials: [Credential]) -> RuleError {
+        guard credentials.contains(where: { if case .password = $0.secret { true } else { false } }) else {
             return RuleError(Self.missing)
         }
         return RuleError(

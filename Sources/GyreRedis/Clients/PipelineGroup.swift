@@ -147,10 +147,10 @@ extension Client {
             var replies: [Reply] = []
             for member in group.members where !rest.isEmpty {
                 let joinable = member.joinable
-                let own = Array(rest.prefix(joinable.parts.count))
-                precondition(own.count == joinable.parts.count, "a batch has ended within a command")
-                rest = rest.dropFirst(own.count)
-                replies.append(joinable.isExec ? .array(own) : own[0])
+                let partReplies = Array(rest.prefix(joinable.parts.count))
+                precondition(partReplies.count == joinable.parts.count, "a batch has ended within a command")
+                rest = rest.dropFirst(partReplies.count)
+                replies.append(joinable.isExec ? .array(partReplies) : partReplies[0])
             }
             return replies
         case .failure(let refusal):

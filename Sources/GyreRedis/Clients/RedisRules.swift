@@ -212,12 +212,12 @@ package struct RedisRules {
     {
         var changes = try self.passwords.changes(stored, matches)
         if !self.revoked.isEmpty { changes += Database.scopes.map { .revoke(Grant(self.revoked, on: $0)) } }
-        let own = Database.buckets.filter { !self.before.permissions(on: $0).isDisjoint(with: Self.data) }
-        if self.allowsAllDatabases { try self.checkEqualPermissions(on: own) }
-        let isLimited = !own.isEmpty && own.count < Database.count
+        let permitted = Database.buckets.filter { !self.before.permissions(on: $0).isDisjoint(with: Self.data) }
+        if self.allowsAllDatabases { try self.checkEqualPermissions(on: permitted) }
+        let isLimited = !permitted.isEmpty && permitted.count < Database.count
         let scopes =
             !isLimited || self.allowsAllDatabases
-            ? Database.scopes : own.compactMap { try? BucketScope.bucket(BucketName($0)) }
+            ? Database.scopes : permitted.compactMap { try? BucketScope.bucket(BucketName($0)) }
         let granted = isLimited && self.allowsAllDatabases ? self.permissions : self.granted
         if !granted.isEmpty { changes += scopes.map { .grant(Grant(granted, on: $0)) } }
         if self.rules != self.before.rules { changes.append(.setRules(self.rules, was: self.before.rules)) }

@@ -92,11 +92,17 @@ enum Bits {
         let (lengths, isAnd, isOr) = (sources.values.map(\.string.readableBytes), operation == "AND", operation == "OR")
         var result = ByteBuffer(repeating: 0xFF, count: isAnd || operation == "NOT" ? lengths.min() ?? 0 : 0)
         result.writeRepeatingByte(0, count: (lengths.max() ?? 0) - result.readableBytes)
-        result.withUnsafeMutableReadableBytes { own in
+        result.withUnsafeMutableReadableBytes { target in
             for (string, times) in sources.values where isAnd || isOr || times % 2 == 1 {
                 string.withUnsafeReadableBytes { other in
                     for (place, byte) in other.enumerated() {
-                        if isAnd { own[place] &= byte } else if isOr { own[place] |= byte } else { own[place] ^= byte }
+                        if isAnd {
+                            target[place] &= byte
+                        } else if isOr {
+                            target[place] |= byte
+                        } else {
+                            target[place] ^= byte
+                        }
                     }
                 }
             }

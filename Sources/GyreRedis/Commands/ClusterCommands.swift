@@ -97,13 +97,13 @@ enum ClusterCommands {
     private static func info(_ service: RedisService) -> String {
         let mode = service.clusterMode
         let slotCount = mode.holders.isEmpty ? 0 : ClusterShard.slotCount
-        let highestEpoch = max(mode.ownEpoch, mode.holders.last?.since ?? 0)
+        let highestEpoch = max(mode.localEpoch, mode.holders.last?.since ?? 0)
         let lines: [String] = [
             "cluster_state:\(mode.refusal == nil ? "ok" : "fail")", "cluster_slots_assigned:\(slotCount)",
             "cluster_slots_ok:\(slotCount)", "cluster_slots_pfail:0", "cluster_slots_fail:0",
-            "cluster_known_nodes:\(mode.holders.count + (mode.ownEpoch == 0 ? 1 : 0))",
+            "cluster_known_nodes:\(mode.holders.count + (mode.localEpoch == 0 ? 1 : 0))",
             "cluster_size:\(mode.holders.count)", "cluster_current_epoch:\(highestEpoch)",
-            "cluster_my_epoch:\(mode.ownEpoch)",
+            "cluster_my_epoch:\(mode.localEpoch)",
         ]
         return lines.map { $0 + "\r\n" }.joined()
     }

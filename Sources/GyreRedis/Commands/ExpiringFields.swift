@@ -9,36 +9,36 @@ struct ExpiringFields {
 
     static let commands: [Command] = [
         Command("hgetex", arity: -5, [.write, .fast]) { arguments, transaction in
-            let wish = try ExpiringFields(arguments, hasValues: false, at: transaction.key.now)
-            let reply = Reply.array(try transaction.key.members(wish.fields, .hash).map(Reply.value))
+            let options = try ExpiringFields(arguments, hasValues: false, at: transaction.key.now)
+            let reply = Reply.array(try transaction.key.members(options.fields, .hash).map(Reply.value))
             guard reply.bytesExpected <= Self.replyBytesMax else {
                 throw ReplyError(
                     limit:
                         "TOOLARGE the HGETEX reply would exceed \(Self.replyBytesMax >> 20) MiB; request fewer fields")
             }
-            if let expiry = wish.expiry {
-                _ = try Hashes.expire(wish.fields, at: expiry, in: &transaction)
-            } else if wish.ttlOption == "PERSIST" {
-                _ = try Hashes.persist(wish.fields, in: &transaction)
+            if let expiry = options.expiry {
+                _ = try Hashes.expire(options.fields, at: expiry, in: &transaction)
+            } else if options.ttlOption == "PERSIST" {
+                _ = try Hashes.persist(options.fields, in: &transaction)
             }
             return reply
         },
         Command("hsetex", arity: -6, [.write, .denyOOM, .fast]) { arguments, transaction in
             let now = transaction.key.now
-            let wish = try ExpiringFields(arguments, hasValues: true, at: now)
-            if let mustExist = wish.mustExist,
-                try transaction.key.members(wish.fields, .hash).contains(where: { ($0 != nil) != mustExist })
+            let options = try ExpiringFields(arguments, hasValues: true, at: now)
+            if let mustExist = options.mustExist,
+                try transaction.key.members(options.fields, .hash).contains(where: { ($0 != nil) != mustExist })
             {
                 return .flag(false)
             }
             try transaction.key.change(.hash, byName: true) { hash in
-                for (field, value) in zip(wish.fields, wish.values) {
-                    let keeps = wish.ttlOption == "KEEPTTL" && hash.value(of: field, at: now) != nil
+                for (field, value) in zip(options.fields, options.values) {
+                    let keeps = options.ttlOption == "KEEPTTL" && hash.value(of: field, at: now) != nil
                     hash.put(field, value, until: keeps ? hash.end(of: field) : nil)
                 }
             }
             transaction.notify(.hash, "hset")
-            if let expiry = wish.expiry { _ = try Hashes.expire(wish.fields, at: expiry, in: &transaction) }
+            if let expiry = options.expiry { _ = try Hashes.expire(options.fields, at: expiry, in: &transaction) }
             return .flag(true)
         },
     ]

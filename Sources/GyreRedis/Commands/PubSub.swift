@@ -71,15 +71,15 @@ final class Subscriber {
     fileprivate var invalidationSources = 0
     fileprivate var reservation: Reservation
     /// How many replies that a message must not come before or into have begun, and how many of those are sent.
-    fileprivate var holdsBegun = 0
-    fileprivate var holdsEnded = 0
-    /// The messages that wait, each with the value that `holdsEnded` must reach.
-    fileprivate var held: [(message: Reply, hold: Int)] = []
-    fileprivate var heldBytes: Reservation
+    fileprivate var delaysBegun = 0
+    fileprivate var delaysEnded = 0
+    /// The messages that wait, each with the value that `delaysEnded` must reach.
+    fileprivate var delayed: [(message: Reply, delay: Int)] = []
+    fileprivate var delayedBytes: Reservation
 
     fileprivate init(_ memory: any Memory) {
         self.reservation = Reservation(in: memory)
-        self.heldBytes = Reservation(in: memory)
+        self.delayedBytes = Reservation(in: memory)
     }
 }
 
@@ -99,7 +99,7 @@ extension Client {
     func beginMonitoring() {
         let subscriber = self.subscriber ?? Subscriber(self.service.memory)
         (self.subscriber, subscriber.isMonitor) = (subscriber, true)
-        subscriber.holdsBegun += 1
+        subscriber.delaysBegun += 1
         self.reply(.ok)
         self.releaseMessagesBehindReplies()
     }
@@ -124,7 +124,7 @@ extension Client {
             return .error("ERR a connection can subscribe to at most \(Subscriber.countMax) channels and patterns")
         }
         guard subscriber.reservation.grow(by: new.reduce(0) { $0 + $1.bytes }) else { return .overloaded }
-        subscriber.holdsBegun += 1
+        subscriber.delaysBegun += 1
         var serial: UInt64 = 0
         var confirmations: [Reply] = []
         for name in arguments.copied.from(1) {
@@ -160,11 +160,11 @@ extension Client {
 
     /// Without names it ends all subscriptions of that kind.
     fileprivate func unsubscribe(_ arguments: Arguments, _ kind: Subscription.Kind) -> Reply? {
-        let own = (self.subscriber?.subscriptions ?? []).lazy.filter { $0.kind == kind }
+        let subscribed = (self.subscriber?.subscriptions ?? []).lazy.filter { $0.kind == kind }
             .map { kind == .shard ? Channel.shown($0.name) : $0.name }
         let names =
             arguments.count > 1
-            ? arguments.from(1) : own.sorted { Collection.order($0, $1) < 0 }
+            ? arguments.from(1) : subscribed.sorted { Collection.order($0, $1) < 0 }
         for name in names {
             self.end(Subscription(name, kind))
             self.confirm(self.confirmation(arguments, name, kind))
@@ -181,7 +181,7 @@ extension Client {
             self.end(subscription)
         }
         self.service.monitors.remove(self)
-        (subscriber.held, subscriber.heldBytes.bytes, subscriber.isMonitor) = ([], 0, false)
+        (subscriber.delayed, subscriber.delayedBytes.bytes, subscriber.isMonitor) = ([], 0, false)
         self.service.subscriptionExchange.sendChanges()
     }
 
@@ -225,19 +225,19 @@ extension Client {
     /// Hands the client a message.
     func push(_ message: Reply) {
         guard let subscriber = self.subscriber,
-            self.connection?.admits(message, behind: subscriber.heldBytes.bytes) ?? false
+            self.connection?.admits(message, behind: subscriber.delayedBytes.bytes) ?? false
         else { return }
-        guard subscriber.holdsEnded < subscriber.holdsBegun else {
+        guard subscriber.delaysEnded < subscriber.delaysBegun else {
             return self.connection?.write(message, self.state.version) ?? ()
         }
-        subscriber.held.append((message, subscriber.holdsBegun))
-        subscriber.heldBytes.bytes += message.bytesExpected
+        subscriber.delayed.append((message, subscriber.delaysBegun))
+        subscriber.delayedBytes.bytes += message.bytesExpected
     }
 
     /// Keeps messages back until a reply has gone out, if the client can get any; `releaseMessages` follows where this is true.
-    func holdMessages() -> Bool {
+    func delayMessages() -> Bool {
         guard self.isSubscribed || self.isMonitor || self.subscriber?.invalidationSources ?? 0 > 0 else { return false }
-        self.subscriber?.holdsBegun += 1
+        self.subscriber?.delaysBegun += 1
         return true
     }
 
@@ -251,10 +251,10 @@ extension Client {
     /// Called between two replies.
     func releaseMessages() {
         guard let subscriber = self.subscriber else { return }
-        subscriber.holdsEnded += 1
-        let released = subscriber.held.prefix { $0.hold <= subscriber.holdsEnded }.map(\.message)
-        subscriber.held.removeFirst(released.count)
-        subscriber.heldBytes.bytes -= released.reduce(0) { $0 + $1.bytesExpected }
+        subscriber.delaysEnded += 1
+        let released = subscriber.delayed.prefix { $0.delay <= subscriber.delaysEnded }.map(\.message)
+        subscriber.delayed.removeFirst(released.count)
+        subscriber.delayedBytes.bytes -= released.reduce(0) { $0 + $1.bytesExpected }
         for message in released { self.connection?.write(message, self.state.version) }
     }
 }

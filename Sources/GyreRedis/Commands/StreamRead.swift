@@ -178,12 +178,12 @@ struct StreamRead {
         var entries: [Reply] = []
         var lookedCount = 0
         try reader.change(key, in: &transaction) { stream, group in
-            let own = stream.pending(in: group.name, from: id).first(self.most) {
+            let consumerEntries = stream.pending(in: group.name, from: id).first(self.most) {
                 lookedCount += 1
                 return $0.id > id && $0.consumer == reader.consumer
             }
-            entries = own.map { Reply($0.id, of: stream) }
-            for var pending in own where stream.contains(pending.id) {
+            entries = consumerEntries.map { Reply($0.id, of: stream) }
+            for var pending in consumerEntries where stream.contains(pending.id) {
                 (pending.deliveredAt, pending.deliveries) = (now, pending.deliveries &+ 1)
                 stream.put(pending, in: group.name)
             }

@@ -60,15 +60,15 @@ enum Streams {
 
     /// Its lowest 32 bits are those of the node's identity, so two sides that go on from the same entry do not meet under one ID.
     private static func automaticID(from least: EntryID, in transaction: inout Transaction) -> EntryID {
-        let (now, own) = (transaction.key.now, transaction.node.rawValue & 0xFFFF_FFFF)
-        guard now <= least.milliseconds else { return EntryID(milliseconds: now, sequence: own) }
+        let (now, nodeBits) = (transaction.key.now, transaction.node.rawValue & 0xFFFF_FFFF)
+        guard now <= least.milliseconds else { return EntryID(milliseconds: now, sequence: nodeBits) }
         // Java's clients read both numbers as signed ones.
         if least.sequence < 1 << 62 {
             // While the stream is ahead of the clock, one node has the time to change sides.
             let step = 1 + (now < least.milliseconds ? transaction.random.below(1 << 16) : 0)
-            return EntryID(milliseconds: least.milliseconds, sequence: (least.sequence >> 32 + step) << 32 | own)
+            return EntryID(milliseconds: least.milliseconds, sequence: (least.sequence >> 32 + step) << 32 | nodeBits)
         }
-        return least.milliseconds == .max ? least : EntryID(milliseconds: least.milliseconds + 1, sequence: own)
+        return least.milliseconds == .max ? least : EntryID(milliseconds: least.milliseconds + 1, sequence: nodeBits)
     }
 
     private static func range(isReversed: Bool) -> Command.DataHandler {

@@ -40,7 +40,7 @@ enum Strings {
             return .value(old)
         },
         Command("delifeq", arity: 3, [.write, .fast, .deletes]) { arguments, transaction in
-            guard try transaction.key.holds(arguments[2]) else { return .flag(false) }
+            guard try transaction.key.hasValue(arguments[2]) else { return .flag(false) }
             transaction.delete()
             return .flag(true)
         },
@@ -114,7 +114,7 @@ enum Strings {
         let options = try SetOptions(arguments, from: 3, at: transaction.key.now)
         let old = options.returnsOld ? Reply.value(try transaction.key.string()) : nil
         guard transaction.key.exists ? !options.onlyIfNew : !options.onlyIfThere else { return old ?? .null }
-        if let expected = options.expected, try !transaction.key.holds(expected) { return old ?? .null }
+        if let expected = options.expected, try !transaction.key.hasValue(expected) { return old ?? .null }
         if options.keepsTTL {
             try transaction.key.put(arguments[2], expiry: transaction.key.expiry)
             transaction.notify(.string, "set")
@@ -187,7 +187,7 @@ enum Strings {
 
 extension KeyState {
     /// Whether the key is a string with exactly these bytes. A key of another type is an error.
-    fileprivate func holds(_ value: ByteBuffer) throws -> Bool {
+    fileprivate func hasValue(_ value: ByteBuffer) throws -> Bool {
         try self.stringLength() == value.readableBytes && self.string() == value
     }
 }

@@ -187,9 +187,9 @@ extension Client {
         guard let pending = self.admit(batch.access, operation, bytes: bytes, values: max(1, batch.names.count)) else {
             return
         }
-        let (hasLater, holdsMessages) = (batch.hasLater, self.filling == nil && self.holdMessages())
+        let (hasLater, delaysMessages) = (batch.hasLater, self.filling == nil && self.delayMessages())
         // Such commands may change the client's state, and their replies come right behind.
-        if hasLater { self.isHeldUp = true } else if holdsMessages { pending.releasesMessages = true }
+        if hasLater { self.isPaused = true } else if delaysMessages { pending.releasesMessages = true }
         self.schedule(
             pending,
             .job { done in
@@ -197,8 +197,8 @@ extension Client {
                     batch.noteWrites(in: &self.written)
                     func end() {
                         guard hasLater else { return }
-                        if holdsMessages { self.releaseMessagesBehindReplies() }
-                        self.isHeldUp = false
+                        if delaysMessages { self.releaseMessagesBehindReplies() }
+                        self.isPaused = false
                         self.connection?.wake()
                     }
                     switch result {
@@ -212,7 +212,7 @@ extension Client {
                 }
             })
         guard pending.start != nil else { return }
-        let mayJoin = batch.watch == nil && !hasLater && !holdsMessages && !batch.parts.isEmpty
+        let mayJoin = batch.watch == nil && !hasLater && !delaysMessages && !batch.parts.isEmpty
         let joinable = Joinable(
             parts: batch.parts, calls: batch.calls, names: batch.names, isExec: isExec, hasScript: batch.hasScript,
             isCounted: false)
@@ -281,13 +281,13 @@ extension Client {
 
     /// Begins the commands of an `EXEC` that is not isolated, and replies to them together.
     fileprivate func runEach(_ commands: [Call], bytes: Int) {
-        let (stages, holdsMessages) = (ExecStages(), self.holdMessages())
+        let (stages, delaysMessages) = (ExecStages(), self.delayMessages())
         self.reply(.header(commands.count))
         // A later command must not overtake one that waits for its stage.
-        (self.filling, self.isHeldUp) = (stages, true)
+        (self.filling, self.isPaused) = (stages, true)
         self.walk(commands.indices, keeping: bytes) {
             self.filling = nil
-            if holdsMessages { self.releaseMessagesBehindReplies() }
+            if delaysMessages { self.releaseMessagesBehindReplies() }
             self.advance(stages)
         } step: { place in
             stages.feedsConsumers = commands[place].command.flags.contains(.feedsConsumers)
@@ -313,7 +313,7 @@ extension Client {
         }
         stages.isBusy = false
         guard stages.hasBegunAll else { return }
-        self.isHeldUp = false
+        self.isPaused = false
         self.connection?.wake()
     }
 }

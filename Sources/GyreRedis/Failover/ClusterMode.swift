@@ -75,14 +75,14 @@ final class ClusterMode {
         ClusterSession(isOffered: self.service.isClusterNode, mapVersion: self.mapVersion)
     }
 
-    private var ownHolder: SlotHolder? { self.holders.first { $0.node == self.service.host.nodeID } }
+    private var localHolder: SlotHolder? { self.holders.first { $0.node == self.service.host.nodeID } }
 
     /// Changes when this node gains slots, which makes valkey-glide repeat its scan of the node. 0 without slots.
-    var ownEpoch: UInt64 { self.ownHolder.map { $0.since &+ self.gainedInVersion } ?? 0 }
+    var localEpoch: UInt64 { self.localHolder.map { $0.since &+ self.gainedInVersion } ?? 0 }
 
     /// Why clients must not use this node's map. A node that has just started may not have heard from all others yet.
     var refusal: ReplyError? {
-        guard self.ownHolder != nil else { return self.service.lacksQuorum ? Self.noQuorum : Self.noSlots }
+        guard self.localHolder != nil else { return self.service.lacksQuorum ? Self.noQuorum : Self.noSlots }
         return self.missesListingNode ? Self.incompleteMap : nil
     }
 
@@ -98,9 +98,9 @@ final class ClusterMode {
         let holders = offers.slotHolders
         let named = Set(offers.compactMap(\.listingNode))
         self.missesListingNode = !named.isSubset(of: holders.map(\.node))
-        let ownIndex = holders.firstIndex { $0.node == self.service.host.nodeID } ?? 0
+        let localIndex = holders.firstIndex { $0.node == self.service.host.nodeID } ?? 0
         let flushing = Set(offers.filter(\.isFlushing).map(\.node))
-        self.isOlderNodeFlushing = holders.prefix(ownIndex).contains { flushing.contains($0.node) }
+        self.isOlderNodeFlushing = holders.prefix(localIndex).contains { flushing.contains($0.node) }
         guard holders != self.holders else { return }
         self.holders = holders
         self.adopt(SlotMap(holders))
@@ -111,13 +111,13 @@ final class ClusterMode {
     }
 
     private func adopt(_ map: SlotMap) {
-        let ownNode = self.service.host.nodeID
+        let localNode = self.service.host.nodeID
         self.mapVersion += 1
         for block in 0..<SlotMap.blockCount {
-            let wasOwn = self.map.node(ofBlock: block) == ownNode
-            let isOwn = map.node(ofBlock: block) == ownNode
-            if wasOwn, !isOwn { self.lostInVersion[block] = self.mapVersion }
-            if isOwn, !wasOwn { self.gainedInVersion = self.mapVersion }
+            let wasLocal = self.map.node(ofBlock: block) == localNode
+            let isLocal = map.node(ofBlock: block) == localNode
+            if wasLocal, !isLocal { self.lostInVersion[block] = self.mapVersion }
+            if isLocal, !wasLocal { self.gainedInVersion = self.mapVersion }
         }
         self.map = map
     }
@@ -130,10 +130,10 @@ final class ClusterMode {
     func listsKeys(matching pattern: ByteBuffer?, for client: Client) throws(ReplyError) -> Bool {
         guard client.state.cluster.isOn else { return true }
         let block = (pattern.flatMap(Self.slot(ofPattern:)) ?? 0) / SlotMap.slotsPerBlock
-        let isOwn = self.map.node(ofBlock: block) == self.service.host.nodeID
+        let isLocal = self.map.node(ofBlock: block) == self.service.host.nodeID
         // Other nodes' maps still contain a node that only misses the listing node, so its empty replies are needed.
-        if isOwn || self.ownHolder == nil, let refusal = self.refusal { throw refusal }
-        if isOwn { return true }
+        if isLocal || self.localHolder == nil, let refusal = self.refusal { throw refusal }
+        if isLocal { return true }
         self.noteReload(of: client)
         guard self.lostInVersion[block] > client.state.cluster.mapVersion else { return false }
         self.noteRefusedListing(of: client)
@@ -200,7 +200,7 @@ final class ClusterMode {
         let message = Reply.push([.text("SMIGRATED"), .count(digest >> 11), .array([])])
         for (_, client) in self.listeners.sorted(by: { $0.key < $1.key }) {
             guard client.state.cluster.wantsNotifications, client.state.version == .three,
-                client.connection?.admits(message, behind: client.heldBytes) ?? false
+                client.connection?.admits(message, behind: client.bufferedBytes) ?? false
             else { continue }
             client.confirm(message)
         }

@@ -41,7 +41,7 @@ final class Sentinel {
     private(set) var offers: [Offer] = []
     /// What subscribers were last told by; never empty again.
     private var announced: [Offer] = []
-    private var own: Offer?
+    private var localOffer: Offer?
     private var peers: [NodeID: (offer: Offer, silentBeats: Int)] = [:]
     /// Members that may have acknowledged a write for this node, and have not said that they sync first.
     private var unsynced: Set<NodeID> = []
@@ -85,15 +85,15 @@ final class Sentinel {
         }
         self.unsynced = self.unsynced.filter(host.isMember)
         self.servedBeats += 1
-        let previous = self.own
+        let previous = self.localOffer
         self.review()
         self.hasMissedBeats = false
         // A changed offer has just been sent to all.
-        if self.own == previous { self.repeatOffer() }
+        if self.localOffer == previous { self.repeatOffer() }
     }
 
     private func repeatOffer() {
-        guard self.own?.beats == false else { return self.send(to: nil) }
+        guard self.localOffer?.beats == false else { return self.send(to: nil) }
         for node in self.service.links.older { self.send(to: node) }
         let now = self.service.host.instant
         guard now >= self.rotateAt else { return }
@@ -138,35 +138,35 @@ final class Sentinel {
         let serves = canServe && !host.shedsClients
         if !serves { self.servedBeats = 0 }
         let isOpen = self.servedBeats >= Self.beatsUntilOpen && host.isNormalMember
-        var own = Offer(
+        var localOffer = Offer(
             node: host.nodeID, standing: isOpen ? .open : serves ? .reserve : .closed,
             address: settings.address ?? RedisAddress(host: "", port: 0), syncs: settings.syncs, isAsked: self.isAsked,
             beats: !self.service.isLargeCluster,
             clusterRole: settings.isClusterNode ? self.clusterRole(serves: serves, isOpen: isOpen) : .standalone)
-        let all = self.peers.values.filter { $0.silentBeats < Self.beatsUntilDown }.map(\.offer) + [own]
+        let all = self.peers.values.filter { $0.silentBeats < Self.beatsUntilDown }.map(\.offer) + [localOffer]
         self.offers = all.filter { isInTouch && $0.standing != .closed }.sorted { $0.node.rawValue < $1.node.rawValue }
         // A degraded node still serves some requests, whereas a client without any address can send none.
-        if canServe, self.offers.isEmpty { self.offers = [own] }
+        if canServe, self.offers.isEmpty { self.offers = [localOffer] }
         if settings.isClusterNode {
             self.service.lacksQuorum = !isInTouch
             self.service.clusterMode.update(self.offers)
-            own.listingNode = self.service.clusterMode.holders.first?.node
-            own.isFlushing = self.service.flushes > 0
+            localOffer.listingNode = self.service.clusterMode.holders.first?.node
+            localOffer.isFlushing = self.service.flushes > 0
         }
-        if own != self.own {
-            self.own = own
+        if localOffer != self.localOffer {
+            self.localOffer = localOffer
             self.send(to: nil)
         }
         // One that is out of touch still knows that its own clients are better off anywhere else.
-        self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != own.node })
+        self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != localOffer.node })
     }
 
     private func clusterRole(serves: Bool, isOpen: Bool) -> Offer.ClusterRole {
         let host = self.service.host
         guard serves, host.isNormalMember else { return .withoutSlots }
-        let held = self.own?.clusterRole ?? .withoutSlots
+        let currentRole = self.localOffer?.clusterRole ?? .withoutSlots
         // After a pause, clients may have loaded a map without this node, so it must not remain the listing node.
-        if held.since != 0, !self.hasMissedBeats { return held }
+        if currentRole.since != 0, !self.hasMissedBeats { return currentRole }
         let offers = self.peers.values.map(\.offer)
         // When the whole cluster starts, clients need not wait until the first node is open.
         let isNeeded =
@@ -178,12 +178,13 @@ final class Sentinel {
     }
 
     private func send(to node: NodeID?, wantsReply: Bool = false) {
-        guard let own = self.own else { return }
-        guard own.clusterRole != .standalone else {
-            return self.service.send(own.encoded(wantsReply: wantsReply), on: .offers, to: node)
+        guard let localOffer = self.localOffer else { return }
+        guard localOffer.clusterRole != .standalone else {
+            return self.service.send(localOffer.encoded(wantsReply: wantsReply), on: .offers, to: node)
         }
         for peer in node.map({ [$0] }) ?? (self.service.links.current + self.service.links.older) {
-            let offer = self.service.host.hasLink(to: peer, format: .tracking) ? own : own.withoutClusterMode
+            let offer =
+                self.service.host.hasLink(to: peer, format: .tracking) ? localOffer : localOffer.withoutClusterMode
             self.service.send(offer.encoded(wantsReply: wantsReply), on: .offers, to: peer)
         }
     }

@@ -44,7 +44,7 @@ package struct ChangedKeys {
             self.note(self.parser.arguments)
             self.parser.consume()
         }
-        self.round.offset = self.received &- Int64(self.parser.bytesHeld)
+        self.round.offset = self.received &- Int64(self.parser.bufferedBytes)
     }
 
     /// The offset of the last complete command.

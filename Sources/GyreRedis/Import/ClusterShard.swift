@@ -14,9 +14,9 @@ package struct ClusterShard: Sendable {
     package init?(nodes text: String) {
         // A line has: ID, address, flags, ID of the primary, ping, pong, epoch, link state, slots.
         let nodes = text.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }.filter { $0.count >= 8 }
-        guard let own = nodes.first(where: { $0[2].split(separator: ",").contains("myself") }) else { return nil }
-        let primary = nodes.first { $0[0] == own[3] } ?? own
-        self.isMigrating = (own + primary).contains { $0.hasPrefix("[") }
+        guard let myself = nodes.first(where: { $0[2].split(separator: ",").contains("myself") }) else { return nil }
+        let primary = nodes.first { $0[0] == myself[3] } ?? myself
+        self.isMigrating = (myself + primary).contains { $0.hasPrefix("[") }
         for range in primary.dropFirst(8) where !range.hasPrefix("[") {
             let bounds = range.split(separator: "-").map { Int($0) ?? -1 }
             guard let first = bounds.first, let last = bounds.last, 0 <= first, first <= last, last < Self.slotCount

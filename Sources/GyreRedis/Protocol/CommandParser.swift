@@ -52,9 +52,9 @@ package struct CommandParser {
     package init(limits: ParserLimits = ParserLimits()) { self.limits = limits }
 
     /// Bytes that were received and belong to no command that was consumed.
-    package var bytesHeld: Int { mutating get { self.buffer.readableBytes } }
+    package var bufferedBytes: Int { mutating get { self.buffer.readableBytes } }
 
-    /// The memory for the positions of the arguments that were found so far. It can exceed `bytesHeld`.
+    /// The memory for the positions of the arguments that were found so far. It can exceed `bufferedBytes`.
     package var indexBytes: Int { mutating get { self.places.count * MemoryLayout<(Int, Int)>.stride } }
 
     /// Takes bytes in.

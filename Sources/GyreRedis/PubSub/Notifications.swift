@@ -71,7 +71,7 @@ final class Notifications {
     init(_ service: RedisService) { self.service = service }
 
     /// Whether a channel is one of notifications.
-    static func isOwn(_ channel: ByteBuffer) -> Bool {
+    static func isNotificationChannel(_ channel: ByteBuffer) -> Bool {
         let bytes = channel.readableBytesView
         return bytes.starts(with: "__keyspace@".utf8) || bytes.starts(with: "__keyevent@".utf8)
     }
@@ -104,7 +104,9 @@ final class Notifications {
 
     /// Whether a pattern that matches the channel gets the message. What is sent without a setting is only for those that ask for notifications.
     func reaches(_ pattern: ByteBuffer, _ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
-        guard Self.isOwn(channel), !pattern.readableBytesView.starts(with: "__key".utf8) else { return true }
+        guard Self.isNotificationChannel(channel), !pattern.readableBytesView.starts(with: "__key".utf8) else {
+            return true
+        }
         let namesKey = Self.subject(of: channel)?.key != nil
         let event =
             namesKey

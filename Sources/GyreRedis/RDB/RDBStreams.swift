@@ -205,11 +205,11 @@ extension RDBEncoder {
         let (consumers, owned) = (group.allConsumers, Dictionary(grouping: group.pending, by: \.consumer))
         self.number(consumers.count)
         for consumer in consumers {
-            let own = owned[consumer.name] ?? []
+            let consumerEntries = owned[consumer.name] ?? []
             self.string(consumer.name)
             self.time(consumer.seenAt)
-            self.number(own.count)
-            for pending in own { self.bytes.writeImmutableBuffer(pending.id.key) }
+            self.number(consumerEntries.count)
+            for pending in consumerEntries { self.bytes.writeImmutableBuffer(pending.id.key) }
         }
     }
 }

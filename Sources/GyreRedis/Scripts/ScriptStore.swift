@@ -13,7 +13,7 @@ final class ScriptStore {
     /// After so long a script is looked for in the bucket again: this node may have missed a `SCRIPT FLUSH`.
     private static let trustSpan = TimeSpan.seconds(1)
     /// A script that only `EVAL` has sent is stored with this TTL, in milliseconds. A use in its second half renews it.
-    private static let life: UInt64 = 30 * 86_400_000
+    private static let lifetime: UInt64 = 30 * 86_400_000
     private static let noScript = ReplyError("NOSCRIPT No matching script. Please use EVAL.")
     private static let noFunction = ReplyError("ERR Function not found")
     static let turnedOff = Failure.badRequest("scripts are disabled on this node (--scripts off)")
@@ -124,7 +124,7 @@ final class ScriptStore {
         self.adding[hash, default: []].append(then)
         guard self.adding[hash]?.count == 1 else { return }
         let generation = self.generation
-        self.write("SET", name, [body] + ["NX", "PX", "\(Self.life)"].map(ByteBuffer.init(string:))) { isDone in
+        self.write("SET", name, [body] + ["NX", "PX", "\(Self.lifetime)"].map(ByteBuffer.init(string:))) { isDone in
             if isDone {
                 self.noteStored(body, isLoaded: false, in: generation)
             } else {
@@ -177,8 +177,8 @@ final class ScriptStore {
                 self.service.host.hash(ofScript: body) == hash
             {
                 self.noteStored(body, isLoaded: key.ttl == nil, in: generation)
-                if let ttl = key.ttl, ttl < Self.life / 2 {
-                    self.write("PEXPIRE", name, ["\(Self.life)", "GT"].map(ByteBuffer.init(string:))) { _ in }
+                if let ttl = key.ttl, ttl < Self.lifetime / 2 {
+                    self.write("PEXPIRE", name, ["\(Self.lifetime)", "GT"].map(ByteBuffer.init(string:))) { _ in }
                 }
                 return then(.success(body))
             }

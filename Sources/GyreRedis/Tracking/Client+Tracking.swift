@@ -54,7 +54,7 @@ extension Client {
         tracking.broadcasts.add(tracker, prefixes: prefixes)
         guard self.tracker == nil else { return .ok }
         self.tracker = tracker
-        let reply = self.replyLater(holdsUp: true)
+        let reply = self.replyLater(pausesClient: true)
         tracking.add(tracker) { reply(.ok) }
         return nil
     }

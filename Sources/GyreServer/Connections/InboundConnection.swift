@@ -424,7 +424,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
                 return self.refuseHandshake(refusal.reason, from: address)
             }
             if node == identity.node {
-                let isLoop = self.shell.isOwnDial(from: self.context?.remoteAddress)
+                let isLoop = self.shell.isLocalDial(from: self.context?.remoteAddress)
                 guard isLoop else {
                     self.shell.noteTwin(at: address)
                     return self.refuseHandshake(self.shell.asTwin.reason)

@@ -9,9 +9,9 @@ import NIOPosix
 /// How a node that does not serve yet asks others for their status, as any client would.
 struct StatusQuestion {
     /// How long each may take to connect, and then to answer.
-    private static let patience = TimeAmount.milliseconds(500)
+    private static let shortTimeout = TimeAmount.milliseconds(500)
     /// How long those may take that connected and did not answer, when nobody else did: a busy cluster is one all the same.
-    private static let longPatience = TimeAmount.seconds(3)
+    private static let longTimeout = TimeAmount.seconds(3)
 
     /// Somebody took the connection and did not answer in time.
     private struct Slow: Error {}
@@ -25,21 +25,21 @@ struct StatusQuestion {
 
     /// What those say who answer, in the order asked.
     func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, StatusReport)] {
-        let (reports, slow) = await self.ask(addresses, patience: Self.patience, on: loop)
+        let (reports, slow) = await self.ask(addresses, timeout: Self.shortTimeout, on: loop)
         guard reports.isEmpty, !slow.isEmpty else { return reports }
-        return await self.ask(slow, patience: Self.longPatience, on: loop).reports
+        return await self.ask(slow, timeout: Self.longTimeout, on: loop).reports
     }
 
     /// The same without waiting for those who are slow.
     func askBriefly(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [StatusReport] {
-        await self.ask(addresses, patience: Self.patience, on: loop).reports.map(\.1)
+        await self.ask(addresses, timeout: Self.shortTimeout, on: loop).reports.map(\.1)
     }
 
     private func ask(
-        _ addresses: [PeerAddress], patience: TimeAmount, on loop: any EventLoop
+        _ addresses: [PeerAddress], timeout: TimeAmount, on loop: any EventLoop
     ) async -> (reports: [(PeerAddress, StatusReport)], slow: [PeerAddress]) {
         let answers = addresses.map { address in
-            (address, self.report(of: address, patience: patience, on: loop))
+            (address, self.report(of: address, timeout: timeout, on: loop))
         }
         var reports: [(PeerAddress, StatusReport)] = []
         var slow: [PeerAddress] = []
@@ -53,23 +53,23 @@ struct StatusQuestion {
 
     /// Asks with encryption if there is some; where it is only preferred, those that speak none are asked without.
     private func report(
-        of address: PeerAddress, patience: TimeAmount, on loop: any EventLoop
+        of address: PeerAddress, timeout: TimeAmount, on loop: any EventLoop
     ) -> EventLoopFuture<StatusReport> {
-        guard let tls = self.tls else { return self.report(of: address, nil, patience: patience, on: loop) }
-        let answer = self.report(of: address, tls.contexts, patience: patience, on: loop)
+        guard let tls = self.tls else { return self.report(of: address, nil, timeout: timeout, on: loop) }
+        let answer = self.report(of: address, tls.contexts, timeout: timeout, on: loop)
         guard tls.mode == .prefer else { return answer }
         return answer.flatMapError { error in
             guard TLSFailure(error)?.mayBePlain ?? false else { return loop.makeFailedFuture(error) }
-            return self.report(of: address, nil, patience: patience, on: loop)
+            return self.report(of: address, nil, timeout: timeout, on: loop)
         }
     }
 
     private func report(
-        of address: PeerAddress, _ contexts: TLSContexts?, patience: TimeAmount, on loop: any EventLoop
+        of address: PeerAddress, _ contexts: TLSContexts?, timeout: TimeAmount, on loop: any EventLoop
     ) -> EventLoopFuture<StatusReport> {
         let promise = loop.makePromise(of: StatusReport.self)
         let connecting = ClientBootstrap(group: loop)
-            .connectTimeout(Self.patience)
+            .connectTimeout(Self.shortTimeout)
             .channelInitializer { channel in
                 promise.futureResult.whenComplete { _ in channel.close(promise: nil) }
                 return channel.eventLoop.makeCompletedFuture {
@@ -81,8 +81,8 @@ struct StatusQuestion {
             .connect(host: address.host, port: Int(address.port))
         connecting.whenFailure { promise.fail($0) }
         connecting.whenSuccess { _ in
-            let timeout = loop.scheduleTask(in: patience) { promise.fail(Slow()) }
-            promise.futureResult.whenComplete { _ in timeout.cancel() }
+            let timer = loop.scheduleTask(in: timeout) { promise.fail(Slow()) }
+            promise.futureResult.whenComplete { _ in timer.cancel() }
         }
         return promise.futureResult
     }

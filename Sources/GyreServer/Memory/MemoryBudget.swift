@@ -17,9 +17,9 @@ package final class MemoryBudget: Memory, Sendable {
     package init(most: Int) { self.most = most }
 
     /// What is taken. More than `most` for moments: what is there already is counted whether there was room for it or not.
-    package var held: Int { self.taken.load(ordering: .relaxed) }
+    package var used: Int { self.taken.load(ordering: .relaxed) }
     /// What may still be taken.
-    package var left: Int { max(0, self.most - self.held) }
+    package var left: Int { max(0, self.most - self.used) }
     /// So many bytes of records may be read before sockets were offered those before them.
     var readAheadBytes: Int { min(8 << 20, self.most / 32) }
 
@@ -35,7 +35,7 @@ package final class MemoryBudget: Memory, Sendable {
     /// Lets one at a time go on where there is no room left, so that of many who collect more than all can have, somebody comes to the end.
     /// False when somebody does already, or when too much is taken as it is. Who was let ends it.
     package func beginExceeding() -> Bool {
-        self.held <= self.most && !self.isExceeded.exchange(true, ordering: .relaxed)
+        self.used <= self.most && !self.isExceeded.exchange(true, ordering: .relaxed)
     }
 
     /// Lets the next one.

@@ -17,7 +17,7 @@ extension NodeShell {
 
     /// The allocator keeps freed pages for ten seconds, which in a crowd of large requests adds more than `--memory` to the process.
     func returnMemoryIfScarce() {
-        if self.memory.held > self.memory.most / 4 { Allocator.returnUnusedMemory() }
+        if self.memory.used > self.memory.most / 4 { Allocator.returnUnusedMemory() }
     }
 
     /// The most bytes of messages that wait for one peer. They count in the budget, and a few slow peers must leave room for clients.

@@ -16,12 +16,12 @@ extension SlowRequest {
         ]
         if let owner = self.handedTo {
             metadata["handed_to"] = "\(owner)"
-        } else if let ownDisk = self.ownDisk {
-            metadata["own_disk_ms"] = milliseconds(ownDisk)
+        } else if let localDisk = self.ownDisk {
+            metadata["own_disk_ms"] = milliseconds(localDisk)
             // A put goes out once the own disk has it; a get asks everybody at once.
             let others =
                 self.operation == .get
-                ? self.total : TimeSpan(nanoseconds: self.total.nanoseconds - ownDisk.nanoseconds)
+                ? self.total : TimeSpan(nanoseconds: self.total.nanoseconds - localDisk.nanoseconds)
             metadata["replicas_ms"] = milliseconds(others)
         } else {
             metadata["own_disk_ms"] = "waiting"

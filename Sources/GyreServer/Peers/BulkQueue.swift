@@ -35,7 +35,7 @@ struct BulkQueue {
     var count: Int { self.entries.count }
 
     /// Whether a short message must be appended instead of being sent at once.
-    func holdsBack(_ message: PeerMessage) -> Bool {
+    func delays(_ message: PeerMessage) -> Bool {
         guard !self.entries.isEmpty || self.takenCount > 0 else { return false }
         if case .tombstones(.marker) = message { return true }
         return !self.subjects.isEmpty && !self.subjects.isDisjoint(with: Self.subjects(of: message))
@@ -65,7 +65,7 @@ struct BulkQueue {
         self = BulkQueue()
         var released: [PeerMessage] = []
         for entry in entries {
-            if entry.isLong || self.holdsBack(entry.message) {
+            if entry.isLong || self.delays(entry.message) {
                 self.append(entry.message)
             } else {
                 released.append(entry.message)

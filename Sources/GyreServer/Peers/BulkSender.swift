@@ -49,7 +49,7 @@ final class BulkSender {
     // MARK: - Messages
 
     /// Whether a short message must be passed to `send`, because it would otherwise overtake an earlier one.
-    func holdsBack(_ message: PeerMessage) -> Bool { self.queue.holdsBack(message) }
+    func delays(_ message: PeerMessage) -> Bool { self.queue.delays(message) }
 
     /// Takes a long message, or a short one that is held back; false if it was dropped.
     func send(_ message: PeerMessage) -> Bool {

@@ -68,14 +68,14 @@ extension NodeShell {
     }
 
     func pass(_ message: PeerMessage, to node: NodeID) {
-        let isTaken = if let link = self.links[node] { link.send(message) } else { self.hold(message, for: node) }
+        let isTaken = if let link = self.links[node] { link.send(message) } else { self.buffer(message, for: node) }
         if !isTaken { self.counters.peerMessagesDropped += 1 }
     }
 
     /// Keeps a message for a peer that has dialled this node and is being dialled back; false when nobody is dialled for it.
-    func hold(_ message: PeerMessage, for node: NodeID) -> Bool {
+    func buffer(_ message: PeerMessage, for node: NodeID) -> Bool {
         for claim in self.peerClaims.values where claim.node == node {
-            if let link = self.linksByAddress[claim.address], link.hold(message, for: node) { return true }
+            if let link = self.linksByAddress[claim.address], link.buffer(message, for: node) { return true }
         }
         return false
     }
@@ -84,8 +84,8 @@ extension NodeShell {
     func receive(_ message: PeerMessage, from node: NodeID) {
         if case .tombstones(.marker) = message, self.hasSeveralConnections(of: node) {
             // A later one is of a later round.
-            self.markersHeld.removeAll { $0.node == node }
-            return self.markersHeld.append((node, message))
+            self.delayedMarkers.removeAll { $0.node == node }
+            return self.delayedMarkers.append((node, message))
         }
         if case .published(let channel, let text) = message {
             return self.redis.receive(text, on: channel, from: node)
@@ -104,10 +104,10 @@ extension NodeShell {
 
     /// Takes in markers once all that was said before them has been.
     func releaseMarkers() {
-        for (node, message) in self.markersHeld where !self.hasSeveralConnections(of: node) {
+        for (node, message) in self.delayedMarkers where !self.hasSeveralConnections(of: node) {
             self.deliver(.peer(node, message))
         }
-        self.markersHeld.removeAll { !self.hasSeveralConnections(of: $0.node) }
+        self.delayedMarkers.removeAll { !self.hasSeveralConnections(of: $0.node) }
     }
 
     /// A peer has introduced itself at its own dial: without a link back it could be heard and not be answered.
@@ -118,7 +118,7 @@ extension NodeShell {
     }
 
     /// Whether a connection from `remote` is the other end of one of this node's own dials.
-    func isOwnDial(from remote: SocketAddress?) -> Bool {
+    func isLocalDial(from remote: SocketAddress?) -> Bool {
         guard let remote else { return false }
         return self.linksByAddress.values.contains { $0.localAddress == remote }
     }

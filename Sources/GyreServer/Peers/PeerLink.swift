@@ -253,7 +253,7 @@ final class PeerLink: ChannelInboundHandler {
     // MARK: - Output
 
     /// Keeps a message for `node` until that has welcomed this link; false when it was dropped.
-    func hold(_ message: PeerMessage, for node: NodeID) -> Bool {
+    func buffer(_ message: PeerMessage, for node: NodeID) -> Bool {
         switch self.phase {
         case .dialling, .handshake: break
         case .open, .closed: return false
@@ -298,7 +298,7 @@ final class PeerLink: ChannelInboundHandler {
             self.bulk = bulk
             return bulk.send(known)
         }
-        if let bulk = self.bulk, bulk.holdsBack(message) { return bulk.send(message) }
+        if let bulk = self.bulk, bulk.delays(message) { return bulk.send(message) }
         return self.sendDirectly(message)
     }
 

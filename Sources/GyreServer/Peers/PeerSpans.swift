@@ -7,13 +7,13 @@ import Tracing
 /// The spans of what nodes ask each other on behalf of traced requests. Confined to the shell's loop.
 ///
 /// A question that leaves is a client span and ends with its answer; one that arrives is a server span and ends when this node answers
-/// it. What nobody answers is ended, as an error, when the link is lost or after `lifeMax`. Bounded: above `openMax` open spans a
+/// it. What nobody answers is ended, as an error, when the link is lost or after `lifetimeMax`. Bounded: above `openMax` open spans a
 /// further question travels under the span of its operation.
 final class PeerSpans {
     /// Open spans of each direction, at most.
     static let openMax = 4_096
     /// The longest life of a span; longer than any deadline.
-    static let lifeMax = TimeSpan.seconds(61)
+    static let lifetimeMax = TimeSpan.seconds(61)
 
     private struct Key: Hashable {
         let node: NodeID
@@ -85,7 +85,7 @@ final class PeerSpans {
 
     /// Ends what has waited longer than anything may.
     func expire(at now: Instant) {
-        func isOld(_ key: Key, _ entry: Entry) -> Bool { now.since(entry.began) > Self.lifeMax }
+        func isOld(_ key: Key, _ entry: Entry) -> Bool { now.since(entry.began) > Self.lifetimeMax }
         self.asked = Self.ending(self.asked, "no response received", isOld)
         self.served = Self.ending(self.served, "no response sent", isOld)
     }

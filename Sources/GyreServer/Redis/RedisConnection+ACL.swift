@@ -11,7 +11,7 @@ extension RedisConnection {
     func carryOut(acl words: [ByteBuffer]) {
         // What follows a change of users in a pipeline counts on it.
         let isChange = words.first.map { Keyword($0) == "SETUSER" || Keyword($0) == "DELUSER" } ?? false
-        let done = self.client.replyLater(holdsUp: isChange)
+        let done = self.client.replyLater(pausesClient: isChange)
         do throws(ReplyError) { try self.answer(acl: words, done) } catch { done(.error(error.text)) }
     }
 

@@ -57,7 +57,7 @@ extension RedisConnection {
 
     /// Checks a secret, and answers when that is done; what comes behind it in the pipeline waits.
     func logIn(_ login: Login) {
-        let done = self.client.replyLater(version: login.version, holdsUp: true)
+        let done = self.client.replyLater(version: login.version, pausesClient: true)
         let bound = NIOLoopBound((connection: self, done: done, login: login), eventLoop: self.shell.loop)
         self.shell.logIn(login.user, login.secret, self.origin) { result in
             let (connection, done, login) = bound.value

@@ -36,7 +36,7 @@ extension RedisConnection {
     /// Whether its commands may stay paused until the client reads. Other pauses end without the client's help.
     private var isBlockedByReplies: Bool {
         guard self.isReadingPaused, !self.isClosing, self.waitsForReader else { return false }
-        return !self.isWritable || self.client.isHeldUp || self.isAnswered && !self.waitsForTurn
+        return !self.isWritable || self.client.isPaused || self.isAnswered && !self.waitsForTurn
     }
 
     /// Backlogs leave a quarter of the memory free. Each of them also leaves as much for other clients as it takes.
@@ -103,7 +103,7 @@ extension RedisConnection {
         do { overflow.unansweredCount += try self.discardCommands() } catch { self.refuseBytes("\(error)") }
         self.chargeCommands()
         self.setReceiving(!self.waitsForTurn || self.isClosing)
-        guard !self.isClosing, !self.waitsForTurn, self.isAnswered, !self.client.isHeldUp, self.output.unsentBytes == 0
+        guard !self.isClosing, !self.waitsForTurn, self.isAnswered, !self.client.isPaused, self.output.unsentBytes == 0
         else { return }
         switch overflow.phase {
         case .awaitingReader:

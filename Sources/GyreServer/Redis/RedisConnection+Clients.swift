@@ -69,7 +69,7 @@ extension RedisConnection {
         let flags =
             [(client.isMonitor, "O"), (client.isSubscribed, "P"), (state.queue != nil, "x"), (client.isBlocked, "b")]
             .filter(\.0).map(\.1).joined() + client.trackingFlags
-        let input = self.parser.bytesHeld + self.backlog.bytes
+        let input = self.parser.bufferedBytes + self.backlog.bytes
         let output = self.answerBytes + (self.context?.pendingBytes ?? 0)
         let fields: KeyValuePairs<String, any CustomStringConvertible> = [
             "id": state.number, "addr": self.address, "laddr": self.context?.localAddress?.text ?? "", "fd": -1,

@@ -12,8 +12,8 @@ extension RedisConnection {
     /// Charges what the parser holds; a client whose command does not fit is told so, and its connection ends. What waits until it is read
     /// again grows no more, and stays.
     func chargeCommands() {
-        let (held, before) = (self.parser.bytesHeld, self.unparsed.bytes)
-        let bytes = held > Self.commandBytesFree ? held + self.parser.indexBytes : 0
+        let (buffered, before) = (self.parser.bufferedBytes, self.unparsed.bytes)
+        let bytes = buffered > Self.commandBytesFree ? buffered + self.parser.indexBytes : 0
         guard bytes != before else { return }
         self.unparsed.bytes = bytes
         guard bytes > 0, self.shell.requests.bytes > self.shell.requests.most else { return }
@@ -25,23 +25,23 @@ extension RedisConnection {
 
     /// So many bytes have come, and the commands that they made whole are begun.
     func noteInput(_ bytes: Int, beginsCommand: Bool) {
-        let held = self.parser.bytesHeld
-        if held == 0, beginsCommand {
+        let buffered = self.parser.bufferedBytes
+        if buffered == 0, beginsCommand {
             self.shell.longCommands.noteShort()
-        } else if held >= LongCommands.stepBytes, !self.isReadingPaused {
+        } else if buffered >= LongCommands.stepBytes, !self.isReadingPaused {
             self.shell.longCommands.note(bytes, from: self)
         }
     }
 
     /// Closes the connection when its client does not end the command that it has begun.
     func watchCommand() {
-        guard self.parser.bytesHeld > 0, let context = self.context else { return }
+        guard self.parser.bufferedBytes > 0, let context = self.context else { return }
         let watch = self.commandWatch ?? StallWatch()
         self.commandWatch = watch
         guard !watch.isLooking else { return }
         watch.begin(on: context.eventLoop, span: self.shell.limits.respCommandTimeout) { [weak self] in
             // While it is not read the client has no part in what happens.
-            guard let self, !self.isClosing, !self.isReadingPaused, self.parser.bytesHeld > 0 else { return nil }
+            guard let self, !self.isClosing, !self.isReadingPaused, self.parser.bufferedBytes > 0 else { return nil }
             return self.receivedBytes
         } onStall: { [weak self] in
             guard let self else { return }

@@ -121,7 +121,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
             return self.regulateInput()
         }
         self.parser.append(bytes)
-        let beginsCommand = self.parser.bytesHeld == bytes.readableBytes
+        let beginsCommand = self.parser.bufferedBytes == bytes.readableBytes
         self.readOn()
         self.noteInput(bytes.readableBytes, beginsCommand: beginsCommand)
     }
@@ -192,12 +192,12 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     var hasRoom: Bool {
         let client = self.client
         let pending = client.pendingCount
-        guard !client.isHeldUp, !self.waitsForTurn, pending < self.shell.limits.requestsInFlightMax, self.isWritable,
+        guard !client.isPaused, !self.waitsForTurn, pending < self.shell.limits.requestsInFlightMax, self.isWritable,
             self.context != nil, self.overflow == nil
         else { return false }
         let (outputBytes, room) = (self.output.unsentBytes, self.shell.answerRoom)
         if pending == 0 { return outputBytes < max(room, 1) }
-        let replyBytes = outputBytes + client.heldBytes + client.expectedValues * client.pace.bytesExpected
+        let replyBytes = outputBytes + client.bufferedBytes + client.expectedValues * client.pace.bytesExpected
         return client.requests.bytes < self.shell.limits.requestBytesPause && replyBytes < room
     }
 
@@ -220,7 +220,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
                     return self.isInputClosed ? self.endAfterReplies() : self.watchCommand()
                 }
                 self.runCommand()
-                if self.parser.bytesHeld > 0, self.shell.isTurnOver { self.readOnLater() }
+                if self.parser.bufferedBytes > 0, self.shell.isTurnOver { self.readOnLater() }
             }
         } catch {
             self.refuseBytes("\(error)")
@@ -255,7 +255,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         }
         let arguments = self.parser.arguments
         self.parser.consume()
-        client.hasMoreInput = self.parser.bytesHeld > 0
+        client.hasMoreInput = self.parser.bufferedBytes > 0
         client.run(command, arguments)
     }
 
@@ -301,10 +301,10 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     func wake() { self.announceOutput() }
 
     /// A message cannot wait or be refused, so without memory for it those subscribers go who have more than their share.
-    func admits(_ message: Reply, behind heldBytes: Int) -> Bool {
+    func admits(_ message: Reply, behind bufferedBytes: Int) -> Bool {
         guard !self.isClosing, let context = self.context else { return false }
         let (memory, bytes) = (self.shell.memory, message.bytesExpected)
-        let behind = self.output.bytes.readableBytes + context.pendingBytes + heldBytes
+        let behind = self.output.bytes.readableBytes + context.pendingBytes + bufferedBytes
         let share = max(memory.most / max(1, self.shell.connections.count), Reservation.freeBytes)
         if bytes <= memory.left ? behind <= Self.behindBytesMax : behind + bytes <= min(share, Self.behindBytesMax) {
             return true

@@ -68,9 +68,9 @@ extension NodeShell {
     /// Why a node of that region is no peer. Each of two nodes says nothing to the other before it has checked that.
     func refusal(of node: NodeID, in region: String, at address: PeerAddress) -> SettingsRefusal? {
         self.regions.firstMet = self.memberRegion ?? region
-        guard let own = self.memberRegion, own != region else { return nil }
+        guard let local = self.memberRegion, local != region else { return nil }
         self.foreignNodes.insert(node)
-        return SettingsRefusal(address: address, region: region, yours: own)
+        return SettingsRefusal(address: address, region: region, yours: local)
     }
 
     /// Wanted every second.

@@ -151,10 +151,10 @@ package final class ServerTLS: Sendable {
     /// A certificate that names another node would be refused by every peer, which is better found out here. One that names nobody, such as
     /// those of public authorities, serves clients, and a node without peers.
     private static func check(
-        _ certificate: LoadedCertificate, _ own: CertifiedName, _ path: String
+        _ certificate: LoadedCertificate, _ local: CertifiedName, _ path: String
     ) throws(ServerError) {
-        guard let named = certificate.name, named != own else { return }
-        throw .invalidOption("\(path) is a certificate for \(named), but this node is \(own)")
+        guard let named = certificate.name, named != local else { return }
+        throw .invalidOption("\(path) is a certificate for \(named), but this node is \(local)")
     }
 }
 

@@ -24,7 +24,7 @@ extension NodeShell {
             "processors": System.coreCount, "memory_bytes": SystemMemory.most, "open_files_max": OpenFiles.most,
             "resident_bytes": Int(clamping: ProcessFigures.residentBytes),
             "resident_bytes_max": usage.ru_maxrss &* 1_024, "cpu_s": usage.ru_utime.tv_sec &+ usage.ru_stime.tv_sec,
-            "client_memory_bytes": self.memory.held, "in_flight": self.inFlight,
+            "client_memory_bytes": self.memory.used, "in_flight": self.inFlight,
             "storage_in_flight": self.storageInFlight,
         ]
         return ReportQuestion.Answer(

@@ -49,7 +49,7 @@ final class BackupClients {
         var commands = (0..<Self.renamedCount).map { "SET \(Self.renamedKeys($0)[0]) \($0)" }
         commands += (1...Self.jobCount).map { "RPUSH \(Self.lists[0]) \(BacklogHistory.padding)\($0)" }
         var replies: [Reply]?
-        self.world.members[0].life?.redis?.connect().send(["MULTI"] + commands + ["EXEC"]) { replies = $0 }
+        self.world.members[0].incarnation?.redis?.connect().send(["MULTI"] + commands + ["EXEC"]) { replies = $0 }
         try self.world.run(until: self.now.advanced(by: .seconds(30)), isDone: { replies != nil })
         guard replies?.last?.items?.allSatisfy({ $0.code == nil }) ?? false else {
             throw Violation("availability", "the first keys cannot be written: \(String(describing: replies?.last))")
@@ -87,7 +87,7 @@ final class BackupClients {
     }
 
     private func send(isNote: Bool, then: @escaping () -> Void) {
-        let hosts = self.world.members.compactMap { $0.life?.redis }
+        let hosts = self.world.members.compactMap { $0.incarnation?.redis }
         guard let host = hosts.randomElement(using: &self.random) else { return }
         if isNote {
             let deletes = self.deletableNotes.count > Self.deletableNotesMax && self.random.chance(2, in: 3)

@@ -68,7 +68,7 @@ final class SimBackups {
             isAnswered = true
             try then(response)
         }
-        guard let host = (self.relay ?? self.world.members.first { $0.id == node })?.life?.redis else {
+        guard let host = (self.relay ?? self.world.members.first { $0.id == node })?.incarnation?.redis else {
             return self.later(.milliseconds(1)) { () throws(Violation) in try finish(nil) }
         }
         let timeout = if case .take = request { Self.attemptTimeout } else { Self.readTimeout }
@@ -81,14 +81,14 @@ final class SimBackups {
 
     private func attempt() {
         let members = self.world.members
-        guard let coordinator = members.filter({ $0.life != nil }).randomElement(using: &self.random) else {
+        guard let coordinator = members.filter({ $0.incarnation != nil }).randomElement(using: &self.random) else {
             return self.end(failure: "no node is running")
         }
         self.attemptBegan = self.now
         self.ask(self.retries.request, at: coordinator.id) { response in
             guard case .report(let report)? = response else { return self.end(failure: "the coordinator has failed") }
             if report.outcome == .late { self.world.mark(.cutRepeated) }
-            let running = members.filter { $0.life != nil }.map(\.id)
+            let running = members.filter { $0.incarnation != nil }.map(\.id)
             let elapsed = self.now.since(self.began)
             switch self.retries.judge(report, memberCount: members.count, responsive: running, elapsed: elapsed) {
             case .giveUp(let reason): self.end(failure: reason)

@@ -120,7 +120,7 @@ extension SimWorld {
     func resumeEarly(_ message: PeerMessage, from index: Int, to coordinator: NodeID) {
         guard self.options.plantedBug == .resumeBeforeRelease, case .cut(let attempt, .holding(let view, _)) = message
         else { return }
-        self.nodes[index].life?.redis?.later { () throws(Violation) in
+        self.nodes[index].incarnation?.redis?.later { () throws(Violation) in
             // The coordinator ignores the answer, because it has another attempt's number.
             try self.feed(index, .peer(coordinator, .cut(attempt: ~attempt, .release(view: view))))
         }
@@ -130,10 +130,10 @@ extension SimWorld {
     func rotReplicatedRecord(at index: Int) {
         let disk = self.nodes[index].disk
         guard let name = disk.engine.records.map(\.name).randomElement(using: &self.faultRandom),
-            let record = disk.held(name), disk.recovered.transactions.isEmpty
+            let record = disk.storedBody(name), disk.recovered.transactions.isEmpty
         else { return }
         let owners = self.allOwners(of: name, at: index)
-        guard owners.count > 1, owners.allSatisfy({ self.nodes[$0].disk.held(name) == record }) else { return }
+        guard owners.count > 1, owners.allSatisfy({ self.nodes[$0].disk.storedBody(name) == record }) else { return }
         self.nodes[index].disk.rot(name, bit: self.faultRandom.next())
         self.mark(.recordRotted)
     }

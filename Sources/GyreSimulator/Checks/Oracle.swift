@@ -38,7 +38,7 @@ struct Oracle: Sendable {
     private struct Application: Hashable {
         let write: UInt64
         let node: Int
-        let life: UInt64
+        let incarnation: UInt64
         /// A plain `SET` that lost to a higher ballot runs once more, under the lock.
         let isPlainSet: Bool
     }
@@ -74,15 +74,15 @@ struct Oracle: Sendable {
 
     /// A disk has written `request` into its batch number `batch`; nothing is durable yet.
     mutating func onStaged(
-        _ request: StorageRequest, _ outcome: StorageOutcome, node: Int, life: UInt64, batch: Int
+        _ request: StorageRequest, _ outcome: StorageOutcome, node: Int, incarnation: UInt64, batch: Int
     ) throws(Violation) {
         switch (request, outcome) {
         case (.update(_, let name, let update), .updated(let record, _, _, _)):
             guard let place = self.place(name, nil) else { return }
-            try self.onUpdated(update, record, place, node: node, life: life, batch: batch)
+            try self.onUpdated(update, record, place, node: node, incarnation: incarnation, batch: batch)
         case (.hint(_, .update(let target, let name, let update, _)), .updated(let record, _, _, _)):
             guard let place = self.place(name, target) else { return }
-            try self.onUpdated(update, record, place, node: node, life: life, batch: batch)
+            try self.onUpdated(update, record, place, node: node, incarnation: incarnation, batch: batch)
         case (.remove(_, let objects), .removed(let gone)):
             for (object, isGone) in zip(objects, gone) where isGone {
                 guard let place = self.place(object.name, nil) else { continue }
@@ -113,9 +113,9 @@ struct Oracle: Sendable {
     }
 
     private mutating func onUpdated(
-        _ update: Update, _ record: ByteBuffer, _ place: Place, node: Int, life: UInt64, batch: Int
+        _ update: Update, _ record: ByteBuffer, _ place: Place, node: Int, incarnation: UInt64, batch: Int
     ) throws(Violation) {
-        let dot = try self.applyUpdate(update, place, node: node, life: life)
+        let dot = try self.applyUpdate(update, place, node: node, incarnation: incarnation)
         self.unsynced[node].append((place, batch, dot))
         let siblings = try Self.decoded(record, where: "disk of node \(node)")
         for version in siblings.versions where version.dot == dot { self.keys[place.key].noteTime(of: version) }
@@ -141,7 +141,7 @@ struct Oracle: Sendable {
     private func twin(_ node: Int, _ place: Place) -> NaiveRecord { self.twins[node][place] ?? NaiveRecord() }
 
     private mutating func applyUpdate(
-        _ update: Update, _ place: Place, node: Int, life: UInt64
+        _ update: Update, _ place: Place, node: Int, incarnation: UInt64
     ) throws(Violation) -> Dot? {
         let key = place.key
         let before = self.twin(node, place)
@@ -152,7 +152,7 @@ struct Oracle: Sendable {
             }
             let write = Self.write(of: version.value)
             let application = Application(
-                write: write, node: node, life: life, isPlainSet: proposal?.isPlainSet ?? false)
+                write: write, node: node, incarnation: incarnation, isPlainSet: proposal?.isPlainSet ?? false)
             guard self.applied.insert(application).inserted else {
                 throw Violation("INV 11", "node \(node) applied write \(write) twice")
             }
@@ -197,9 +197,9 @@ struct Oracle: Sendable {
         guard let place = self.place(name, target) else { return }
         let hint = self.twin(node, place)
         for receiver in receivers {
-            let held = try self.keys[place.key].verify(receiver.record, where: "disk of node \(receiver.node)")
+            let stored = try self.keys[place.key].verify(receiver.record, where: "disk of node \(receiver.node)")
             let vanished = self.keys[place.key].forgotten
-            guard hint.seen.subtracting(vanished).subtracting(held.seen).isEmpty else {
+            guard hint.seen.subtracting(vanished).subtracting(stored.seen).isEmpty else {
                 throw Violation(
                     "INV 10",
                     "node \(node) dropped a hint for \(self.keys[place.key].text) before node "
@@ -216,11 +216,11 @@ struct Oracle: Sendable {
         guard let place = self.place(name, target) else { return }
         let hint = self.twin(node, place)
         for record in others {
-            let held = try self.keys[place.key].verify(record, where: "a disk")
-            if hint.seen.subtracting(self.keys[place.key].forgotten).subtracting(held.seen).isEmpty { return }
+            let stored = try self.keys[place.key].verify(record, where: "a disk")
+            if hint.seen.subtracting(self.keys[place.key].forgotten).subtracting(stored.seen).isEmpty { return }
         }
-        let own = self.twin(node, Place(key: place.key, target: nil))
-        guard !hint.seen.subtracting(self.keys[place.key].forgotten).subtracting(own.seen).isEmpty else { return }
+        let local = self.twin(node, Place(key: place.key, target: nil))
+        guard !hint.seen.subtracting(self.keys[place.key].forgotten).subtracting(local.seen).isEmpty else { return }
         throw Violation(
             "INV 10",
             "node \(node) dropped a hint for \(self.keys[place.key].text), although no node has all of "
@@ -234,9 +234,9 @@ struct Oracle: Sendable {
     ) throws(Violation) {
         guard let key = self.keyIndices[name] else { return }
         for receiver in receivers {
-            let held = try self.keys[key].verify(receiver.record, where: "disk of node \(receiver.node)")
+            let stored = try self.keys[key].verify(receiver.record, where: "disk of node \(receiver.node)")
             let removed = self.twin(node, Place(key: key, target: nil))
-            guard removed.seen.subtracting(self.keys[key].forgotten).subtracting(held.seen).isEmpty else {
+            guard removed.seen.subtracting(self.keys[key].forgotten).subtracting(stored.seen).isEmpty else {
                 throw Violation(
                     "INV 9",
                     "node \(node) removed its copy of \(self.keys[key].text) before node \(receiver.node), "
@@ -268,12 +268,12 @@ struct Oracle: Sendable {
         self.keys[key].bury(buried)
     }
 
-    /// A disk has made all it had written durable; `held` reads it.
-    mutating func onSynced(node: Int, held: (RecordPlace) -> ByteBuffer?) throws(Violation) {
+    /// A disk has made all it had written durable; `stored` reads it.
+    mutating func onSynced(node: Int, stored: (RecordPlace) -> ByteBuffer?) throws(Violation) {
         let touched = self.unsynced[node]
         self.unsynced[node].removeAll(keepingCapacity: true)
         for (place, _, _) in touched {
-            let siblings = try self.siblings(held(self.recordPlace(place)), node)
+            let siblings = try self.siblings(stored(self.recordPlace(place)), node)
             let actual = try self.keys[place.key].verify(siblings, where: "disk of node \(node)")
             guard self.keys[place.key].agree(actual, self.twin(node, place)) else {
                 throw Violation("INV 4", self.difference(node, place, siblings, "a merge"))
@@ -288,7 +288,7 @@ struct Oracle: Sendable {
 
     /// A node stopped; of what its disk had written, the first `kept` batches remain. Returns how many dots are lost.
     mutating func onCrash(
-        node: Int, kept: Int, places: [RecordPlace], held: (RecordPlace) -> ByteBuffer?
+        node: Int, kept: Int, places: [RecordPlace], stored: (RecordPlace) -> ByteBuffer?
     ) throws(Violation) -> Int {
         var lost = 0
         for (place, batch, dot) in self.unsynced[node] where batch >= kept {
@@ -300,7 +300,7 @@ struct Oracle: Sendable {
         self.twins[node].removeAll()
         for found in places {
             guard let place = self.place(found.name, found.target) else { continue }
-            let siblings = try self.siblings(held(found), node)
+            let siblings = try self.siblings(stored(found), node)
             self.twins[node][place] = try self.keys[place.key].verify(
                 siblings, where: "disk of node \(node) after a crash")
         }

@@ -23,7 +23,7 @@ package struct CrashSweep: Sendable {
     /// How long the node is away.
     static let away = TimeSpan.milliseconds(500)
     /// How long its return and what was interrupted may take.
-    static let patience = TimeSpan.seconds(15)
+    static let settleTimeout = TimeSpan.seconds(15)
 
     /// Plays `scenario` up to its last `run`, and that one once for every step of the node called `name`; with `losingPower` the
     /// disk loses what was not synced. Nil when the scenario has no such node, no `run`, or nothing happens to the node in it.
@@ -72,7 +72,7 @@ package struct CrashSweep: Sendable {
         try world.stop(node, losingPower: losingPower)
         try world.run(until: world.queue.now.advanced(by: Self.away))
         try world.start(node)
-        try world.run(until: world.queue.now.advanced(by: Self.patience))
+        try world.run(until: world.queue.now.advanced(by: Self.settleTimeout))
         let left = world.nodes.filter { !$0.disk.engine.hintBacklogs.isEmpty }.map(\.index)
         guard left.isEmpty else {
             throw Violation("INV 10", "nodes \(left) still have hints 15 s after the crashed node restarted")

@@ -5,7 +5,7 @@ enum Sickness: Hashable, Sendable {
     /// Every sync takes this long.
     case slowDisk(sync: TimeSpan)
     /// No sync completes, so all later writes wait too.
-    case hungDisk(holdsReads: Bool)
+    case hungDisk(blocksReads: Bool)
     /// Every message to or from the machine takes this much longer.
     case slowLink(delay: TimeSpan)
     /// The process stops for `length` at the beginning of every `period`.
@@ -21,7 +21,7 @@ enum Sickness: Hashable, Sendable {
         case .slowDisk:
             self = .slowDisk(sync: .milliseconds(random.within(30...600)))
         case .hungDisk:
-            self = .hungDisk(holdsReads: random.chance(1, in: 3))
+            self = .hungDisk(blocksReads: random.chance(1, in: 3))
         case .slowLink:
             self = .slowLink(delay: .milliseconds(random.within(20...600)))
         case .repeatedPause:

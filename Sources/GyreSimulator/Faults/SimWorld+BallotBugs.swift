@@ -33,7 +33,7 @@ extension SimWorld {
         case (.withdrawAfterProposal, .lock(.release(let tag, let name))):
             return .lock(.withdraw(tag: tag, name: name))
         case (.readUnconfirmed, .fetch(let tag, let name, false)) where stored(name, at: from) > stored(name, at: to):
-            guard let record = self.nodes[from].disk.held(name) else { return message }
+            guard let record = self.nodes[from].disk.storedBody(name) else { return message }
             self.forge(.fetched(tag: tag, .digest(RecordDigest(of: record, name: name).rawValue)), from: to, to: from)
             return nil
         case (.skipConfirmation, .replicate(let tag, _, _, _, .confirmation)):
@@ -126,7 +126,7 @@ extension SimWorld {
     }
 
     private func forge(_ message: PeerMessage, from: Int, to: Int) {
-        self.nodes[to].life?.redis?.later { () throws(Violation) in
+        self.nodes[to].incarnation?.redis?.later { () throws(Violation) in
             try self.feed(to, .peer(self.nodes[from].id, message))
         }
     }

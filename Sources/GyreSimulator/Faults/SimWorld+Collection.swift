@@ -31,13 +31,13 @@ extension SimWorld {
             objects.allSatisfy({ self.owners(of: $0.name, at: index).contains(index) })
         else { return request }
         let records = self.nodes[index].disk.engine.records
-        func isHeld(_ name: ObjectName, _ held: HeldRecord) -> RecordDigest? {
-            guard case .held(let record) = held else { return nil }
+        func storedDigest(_ name: ObjectName, _ stored: StoredRecord) -> RecordDigest? {
+            guard case .present(let record) = stored else { return nil }
             if bug == .collectRewritten { return objects.contains { $0.name == name } ? record.digest : nil }
             return record.versionCount == 0 ? record.digest : nil
         }
         guard bug == .collectRewritten || bug == .collectUnlisted else { return request }
-        return .remove(tag, records.compactMap { name, held in isHeld(name, held).map { (name, $0) } })
+        return .remove(tag, records.compactMap { name, stored in storedDigest(name, stored).map { (name, $0) } })
     }
 
     /// The list of another owner in the place of a node's own, or users without what was taken away from them.

@@ -91,7 +91,7 @@ extension SimWorld {
         guard machine.isPutBack, let copy = machine.copy else { return }
         machine.isPutBack = false
         let isBehind = self.nodes.contains { other in
-            (other.life?.node.membership.record(of: machine.id)?.leased ?? 0) > copy.recovered.counterFloor
+            (other.incarnation?.node.membership.record(of: machine.id)?.leased ?? 0) > copy.recovered.counterFloor
         }
         if isBehind { try self.loseDisk(of: machine.index) } else { machine.disk = copy }
     }
@@ -103,16 +103,19 @@ extension SimWorld {
         let key = Int(self.faultRandom.below(UInt64(self.workload.names.count)))
         let bit = self.faultRandom.next()
         let name = self.workload.names[key]
-        guard self.nodes[index].disk.held(name) != nil, self.owners(of: name, at: index).count > 1 else { return }
+        guard self.nodes[index].disk.storedBody(name) != nil, self.owners(of: name, at: index).count > 1 else { return }
         try self.rot(key, at: index, bit: bit)
     }
 
     /// The guarantee of strict keys excludes a write that is unconfirmed when a record of its key is corrupted.
     private func rot(oneOf keys: [StrictKey], at index: Int) {
-        guard let key = keys.randomElement(using: &self.faultRandom), let record = self.nodes[index].disk.held(key.name)
+        guard let key = keys.randomElement(using: &self.faultRandom),
+            let record = self.nodes[index].disk.storedBody(key.name)
         else { return }
         let owners = self.allOwners(of: key.name, at: index)
-        guard owners.count > 1, owners.allSatisfy({ self.nodes[$0].disk.held(key.name) == record }) else { return }
+        guard owners.count > 1, owners.allSatisfy({ self.nodes[$0].disk.storedBody(key.name) == record }) else {
+            return
+        }
         self.nodes[index].disk.rot(key.name, bit: self.faultRandom.next())
         self.trace?.note("the record of \(key.text) rots on node \(index)")
         self.mark(.recordRotted)
@@ -165,7 +168,7 @@ extension SimWorld {
 
     private func stopSome(losingPower: Bool) throws(Violation) {
         let order = Array(self.nodes.indices).shuffled(using: &self.faultRandom)
-        if self.plan.keepsOrder, self.nodes.contains(where: { $0.life == nil }) { return }
+        if self.plan.keepsOrder, self.nodes.contains(where: { $0.incarnation == nil }) { return }
         let count: Int
         switch self.plan.keepsOrder ? 5 : self.faultRandom.below(6) {
         case 0: count = order.count

@@ -7,10 +7,10 @@ extension SimWorld {
     /// Stops the process of a node as `SIGSTOP` does. Its clocks keep running and its connections stay open.
     func pause(_ index: Int, for span: TimeSpan? = nil) {
         let machine = self.nodes[index]
-        guard machine.life != nil, machine.deferredEvents == nil else { return }
+        guard machine.incarnation != nil, machine.deferredEvents == nil else { return }
         let span = span ?? self.drawStall()
         machine.deferredEvents = []
-        self.queue.schedule(.resume(node: index, life: machine.lives), after: span)
+        self.queue.schedule(.resume(node: index, incarnation: machine.incarnationNumber), after: span)
         self.trace?.note("node \(index) is paused for \(span.wholeMilliseconds) ms")
         self.mark(.paused)
     }
@@ -151,10 +151,10 @@ extension SimWorld {
 
     /// Applies a fault of this family to one node.
     func strike(_ fault: FaultClass, at index: Int) throws(Violation) {
-        guard self.injectsFaults, self.nodes[index].life != nil else { return }
+        guard self.injectsFaults, self.nodes[index].incarnation != nil else { return }
         switch fault {
         case .crash, .power:
-            guard self.members.allSatisfy({ $0.life != nil }) else { return }
+            guard self.members.allSatisfy({ $0.incarnation != nil }) else { return }
             try self.stop(index, losingPower: fault == .power)
             self.queue.schedule(.start(node: index), after: .milliseconds(self.faultRandom.within(1...2_000)))
         case .pause:

@@ -40,7 +40,7 @@ extension SimWorld {
             (tag, name) = (number, object)
         default: return intended
         }
-        guard let ring = self.nodes[index].life?.node.ring else { return intended }
+        guard let ring = self.nodes[index].incarnation?.node.ring else { return intended }
         let partition = ring.partition(of: name.token)
         let owners = Array(ring.owners(of: partition))
         guard owners.last == self.nodes[intended].id else { return intended }

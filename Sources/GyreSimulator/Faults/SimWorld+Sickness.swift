@@ -82,7 +82,7 @@ extension SimWorld {
             guard case .hungDisk = machine.sickness else { return false }
         case .diskRead(let index, _, _, _):
             machine = self.nodes[index]
-            guard machine.sickness == .hungDisk(holdsReads: true) else { return false }
+            guard machine.sickness == .hungDisk(blocksReads: true) else { return false }
         default:
             return false
         }

@@ -20,7 +20,7 @@ extension SimWorld {
     func forged(_ message: PeerMessage, from: Int, to: Int) -> PeerMessage? {
         guard let bug = self.options.plantedBug, case .transaction(let id, let said) = message else { return message }
         func answer(_ answer: TransactionMessage) {
-            self.nodes[from].life?.redis?.later { () throws(Violation) in
+            self.nodes[from].incarnation?.redis?.later { () throws(Violation) in
                 try self.feed(from, .peer(self.nodes[to].id, .transaction(id, answer)))
             }
         }

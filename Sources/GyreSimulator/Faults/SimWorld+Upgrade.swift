@@ -7,7 +7,7 @@ import GyreWire
 extension SimWorld {
     /// Restarts one node: usually an old one with the newest format, and sometimes an upgraded one with the old format.
     func continueUpgrade() throws(Violation) {
-        let running = self.members.filter { $0.life != nil }
+        let running = self.members.filter { $0.incarnation != nil }
         let rollsBack = self.upgradeRandom.chance(1, in: 4)
         let format = rollsBack ? self.plan.format : .newest
         let candidates = running.filter { $0.format != format && $0.diskFormat <= format }
@@ -38,7 +38,7 @@ extension SimWorld {
     /// Starts the newest program instead of an old one that a running node would refuse, as an operator does after the error.
     func upgradeIfRefused(_ machine: SimNode) {
         guard self.plan.faults.contains(.upgrade),
-            self.nodes.contains(where: { $0.life != nil && $0.diskFormat > machine.format })
+            self.nodes.contains(where: { $0.incarnation != nil && $0.diskFormat > machine.format })
         else { return }
         self.mark(.formatRefused)
         machine.format = .newest

@@ -64,7 +64,7 @@ final class IdentityMachine {
     }
 
     /// Whether its store has objects or hints.
-    var holdsData: Bool { !self.disk.engine.allPlaces.isEmpty }
+    var hasData: Bool { !self.disk.engine.allPlaces.isEmpty }
 
     /// The clocks of a process. The monotonic one begins at its start.
     static func clocks(at time: Instant, startedAt: Instant) -> Now {
@@ -89,7 +89,7 @@ final class DialledLink {
     var peer: NodeID?
     var format = FormatVersion.first
     /// Messages for a node that is being dialled back. They are sent only if that node answers.
-    var held: [(node: NodeID, message: PeerMessage)] = []
+    var buffered: [(node: NodeID, message: PeerMessage)] = []
     /// When the last frame arrives. Frames do not overtake each other.
     var lastArrival = Instant.start
     /// Whether the dialler lost power before its last frames had left.

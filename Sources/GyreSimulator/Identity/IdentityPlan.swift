@@ -71,7 +71,7 @@ struct IdentityPlan {
     /// How long clients leave a machine with a new data directory alone.
     let clientDelay: TimeSpan
     /// How long other owners leave a proposal to the first. A short time causes competing proposals.
-    let patience: TimeSpan
+    let ringChangeTimeout: TimeSpan
     /// Whether every node must end in a complete cluster.
     private(set) var mustSettle = true
     /// Whether so few disks are lost that every acknowledged write must survive.
@@ -89,7 +89,8 @@ struct IdentityPlan {
         self.crashesAfterID = random.chance(1, in: 2)
         self.keepsFirstAddresses = random.chance(1, in: 2)
         self.clientDelay = random.chance(1, in: 2) ? .zero : .milliseconds(random.within(0...20_000))
-        self.patience = random.chance(1, in: 2) ? .milliseconds(random.within(0...20)) : RingChangeOptions().patience
+        self.ringChangeTimeout =
+            random.chance(1, in: 2) ? .milliseconds(random.within(0...20)) : RingChangeOptions().patience
         self.random = random
         self.drawScenario()
     }

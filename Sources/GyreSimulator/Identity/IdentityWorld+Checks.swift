@@ -27,10 +27,11 @@ extension IdentityWorld {
 
     /// INV 32: no message passes between nodes with different IDs.
     func checkMessage(from sender: Int, of id: ClusterID?, to machine: IdentityMachine) throws(Violation) {
-        guard let id, let own = machine.clusterID, id != own else { return }
+        guard let id, let local = machine.clusterID, id != local else { return }
         throw Violation(
             "INV 32",
-            "node \(machine.index) with cluster ID \(own) accepted a message from node \(sender) with cluster ID \(id)")
+            "node \(machine.index) with cluster ID \(local) accepted a message from node \(sender) with cluster ID \(id)"
+        )
     }
 
     /// INV 32 and 33: a node stores only writes of its own cluster, and has an ID by then unless the cluster is older than IDs.
@@ -57,7 +58,7 @@ extension IdentityWorld {
     /// INV 32 and 33: a node takes neither the ID of the other cluster nor a second ID of its own, and keeps the ID of its data.
     func checkChangeOfID(to id: ClusterID?, at machine: IdentityMachine) throws(Violation) {
         if let old = machine.clusterID, old != id {
-            guard !machine.holdsData else {
+            guard !machine.hasData else {
                 throw Violation(
                     "INV 32",
                     "node \(machine.index) gave up cluster ID \(old) while it still had data from that cluster")
@@ -124,7 +125,7 @@ extension IdentityWorld {
             guard machines.allSatisfy({ $0.setup.cluster != cluster || $0.clusterID == machine.clusterID }) else {
                 return false
             }
-        } else if members.allSatisfy({ $0.setup.cluster == nil }), !machine.holdsData {
+        } else if members.allSatisfy({ $0.setup.cluster == nil }), !machine.hasData {
             return false
         }
         return members.allSatisfy { $0.process?.node.ringState == ring }
@@ -141,7 +142,7 @@ extension IdentityWorld {
             guard other.setup.cluster == nil, let id = other.clusterID, id != self.clusterIDs[.shop] else {
                 return false
             }
-            if self.plan.scenario == .wipedNodeWithoutSeeds { return other.holdsData }
+            if self.plan.scenario == .wipedNodeWithoutSeeds { return other.hasData }
             return shop.contains { $0.process?.node.membership.record(of: other.id) != nil }
         }
     }

@@ -111,8 +111,8 @@ extension IdentityWorld {
         // Of two links to one node the newer stays, and the node is not told of the older one's end.
         if let older = process.link(to: welcome.node) { self.closeAtDialler(older) }
         link.peer = welcome.node
-        for (node, message) in link.held where node == welcome.node { try self.send(message, on: link) }
-        link.held = []
+        for (node, message) in link.buffered where node == welcome.node { try self.send(message, on: link) }
+        link.buffered = []
         try self.feed(machine, .peerUp(welcome.node, link.address))
     }
 
@@ -125,7 +125,7 @@ extension IdentityWorld {
             let link = process.outbound.first(where: { $0.address == origin.address && $0.peer == nil }),
             let message = message.downgraded(to: .first)
         else { return }
-        link.held.append((node, message))
+        link.buffered.append((node, message))
     }
 
     private func send(_ message: PeerMessage, on link: DialledLink) throws(Violation) {
@@ -160,7 +160,7 @@ extension IdentityWorld {
     func disconnect(_ machine: IdentityMachine, except peers: [NodeID]) {
         guard let process = machine.process else { return }
         for link in process.outbound {
-            link.held.removeAll { !peers.contains($0.node) }
+            link.buffered.removeAll { !peers.contains($0.node) }
             guard let peer = link.peer, !peers.contains(peer) else { continue }
             self.closeAtDialler(link)
             self.schedule(.input(.peerDown(peer)), at: machine, after: .zero)

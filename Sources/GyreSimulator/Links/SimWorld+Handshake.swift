@@ -21,33 +21,37 @@ extension SimWorld {
             guard number != 0 else { continue }
             // Nothing travels from now on. The node hears of it when it has finished its step.
             self.connections.close(at: index, to: other.index)
-            self.queue.schedule(.closed(at: index, to: other.index, life: self.nodes[index].lives), after: .zero)
+            self.queue.schedule(
+                .closed(at: index, to: other.index, incarnation: self.nodes[index].incarnationNumber), after: .zero)
             self.queue.schedule(
                 .disconnect(at: other.index, from: index, connection: number), after: self.links.drawLatency())
         }
     }
 
     /// Tells a node that a connection which it closed is gone, unless another one has replaced it.
-    func onClosed(at index: Int, to other: Int, life: UInt64) throws(Violation) {
-        guard self.nodes[index].lives == life, self.connections.number(at: index, to: other) == 0 else { return }
+    func onClosed(at index: Int, to other: Int, incarnation: UInt64) throws(Violation) {
+        guard self.nodes[index].incarnationNumber == incarnation, self.connections.number(at: index, to: other) == 0
+        else { return }
         try self.feed(index, .peerDown(self.nodes[other].id))
     }
 
     private func accepts(_ dialler: Int, welcomeOf listener: Int) -> Bool {
-        guard let welcome = self.welcome(of: listener, for: dialler), let life = self.nodes[dialler].life else {
+        guard let welcome = self.welcome(of: listener, for: dialler), let incarnation = self.nodes[dialler].incarnation
+        else {
             return false
         }
-        return life.node.mismatch(with: welcome) == nil
+        return incarnation.node.mismatch(with: welcome) == nil
     }
 
     /// What the dialling node reads in the listener's reply; nil if the listener is down.
     private func welcome(of listener: Int, for dialler: Int) -> Welcome? {
         let machine = self.nodes[listener]
         let peer = self.nodes[dialler]
-        guard let life = machine.life else { return nil }
+        guard let incarnation = machine.incarnation else { return nil }
         let welcome = Welcome(
             protocolVersion: min(machine.format, peer.format).rawValue, cluster: "simulated", node: machine.id,
-            clusterID: life.node.clusterID, missingOwner: life.node.missingOwner(at: peer.address, for: peer.id))
+            clusterID: incarnation.node.clusterID,
+            missingOwner: incarnation.node.missingOwner(at: peer.address, for: peer.id))
         return HelloReply(welcome).accepted
     }
 }

@@ -62,15 +62,15 @@ extension SimWorld {
         case .lock(.acquireAndRead(let tag, _, let name)), .lock(.acquire(let tag, _, let name)):
             self.redis.earlyReads[tag] = self.nodes.map { $0.disk.siblings(name) }
         case .fetched(let tag, _, _):
-            guard let held = self.redis.earlyReads[tag]?[index] else { break }
-            return .fetched(tag: tag, held.isEmpty ? .absent : .record(held.encoded))
+            guard let earlyRead = self.redis.earlyReads[tag]?[index] else { break }
+            return .fetched(tag: tag, earlyRead.isEmpty ? .absent : .record(earlyRead.encoded))
         default: break
         }
         return message
     }
 
     func onFrame(from: Int, to: Int, connection: UInt64, _ bytes: ByteBuffer) throws(Violation) {
-        guard self.nodes[to].life != nil else { return }
+        guard self.nodes[to].incarnation != nil else { return }
         guard self.connections.number(at: to, to: from) == connection else {
             self.marks[.staleConnection, default: 0] += 1
             return
@@ -88,7 +88,8 @@ extension SimWorld {
         self.hash.record(UInt64(to))
         self.trace?.onMessage(message, from: from, to: to, hasArrived: true)
         if case .published(let channel, let text) = message {
-            return self.nodes[to].life?.redis?.service.receive(text, on: channel, from: self.nodes[from].id) ?? ()
+            return self.nodes[to].incarnation?.redis?.service.receive(text, on: channel, from: self.nodes[from].id)
+                ?? ()
         }
         if case .replicate(let tag, let name, let record, _, _) = message, tag == 0 {
             self.nodes[to].disk.noteRepair(record, of: name)
@@ -97,8 +98,9 @@ extension SimWorld {
         try self.forgeAnswers(to: message, from: from, at: to)
     }
 
-    func onConnect(_ from: Int, _ to: Int, life: UInt64) throws(Violation) {
-        guard self.nodes[from].lives == life, self.nodes[from].life != nil, self.nodes[to].life != nil,
+    func onConnect(_ from: Int, _ to: Int, incarnation: UInt64) throws(Violation) {
+        guard self.nodes[from].incarnationNumber == incarnation, self.nodes[from].incarnation != nil,
+            self.nodes[to].incarnation != nil,
             self.links.joins(from, to), !self.connections.isWhole(from, to), self.isWelcome(from, at: to),
             try self.acceptFormats(self.nodes[from], self.nodes[to]), try self.compareClusterIDs(from, to)
         else { return }
@@ -111,7 +113,7 @@ extension SimWorld {
             try self.feed(node, .peerDown(self.nodes[other].id))
         }
         // Either of them may end at a point of a change that it passes as it hears of this.
-        guard self.nodes[from].life != nil, self.nodes[to].life != nil else { return }
+        guard self.nodes[from].incarnation != nil, self.nodes[to].incarnation != nil else { return }
         self.connections.connect(from, to)
         self.forwardAgain(from, to)
         try self.feed(from, .peerUp(self.nodes[to].id, self.nodes[to].address))

@@ -54,7 +54,8 @@ extension SimWorld {
         default: break
         }
         // Beside the transfer, and through any node.
-        guard let other = self.nodes[Int(self.redis.random.below(UInt64(self.plan.machineCount)))].life?.redis else {
+        guard let other = self.nodes[Int(self.redis.random.below(UInt64(self.plan.machineCount)))].incarnation?.redis
+        else {
             return
         }
         other.later(self.links.drawLatency() * self.redis.random.within(0...12)) { self.audit(at: other) }
@@ -80,7 +81,7 @@ extension SimWorld {
     /// Whether reads without locks meet a holder of every transaction, and wait there.
     private var readsMeetHolders: Bool {
         let bypassed = self.nodes.reduce(self.redis.bank.bypassedBefore) {
-            $0 + ($1.life?.node.counters.transactionsBypassed ?? 0)
+            $0 + ($1.incarnation?.node.counters.transactionsBypassed ?? 0)
         }
         guard !self.plan.redisHasFallbacks, self.plan.everyReplicas.allSatisfy({ self.plan.reads(at: $0) * 2 > $0 })
         else { return false }

@@ -41,7 +41,8 @@ extension SimWorld {
     /// Now and then, lets a client read or change the bitmap.
     func useBitmap() {
         guard self.options.plantedBug == nil, self.redis.bitmap.random.chance(1, in: 4),
-            let host = self.nodes[Int(self.redis.bitmap.random.below(UInt64(self.plan.machineCount)))].life?.redis
+            let host = self.nodes[Int(self.redis.bitmap.random.below(UInt64(self.plan.machineCount)))].incarnation?
+                .redis
         else { return }
         self.useBitmap(at: host)
     }
@@ -50,7 +51,7 @@ extension SimWorld {
     func useBitmapIfDue() {
         guard self.queue.now >= self.redis.bitmap.nextAt else { return }
         self.redis.bitmap.nextAt = self.queue.now.advanced(by: BitmapHistory.strictInterval)
-        let hosts = self.members.compactMap { $0.life?.redis }.filter(\.servesClients)
+        let hosts = self.members.compactMap { $0.incarnation?.redis }.filter(\.servesClients)
         guard let host = hosts.randomElement(using: &self.redis.bitmap.random) else { return }
         self.useBitmap(at: host)
     }

@@ -42,8 +42,10 @@ extension SimWorld {
     /// A random node, if it runs and knows key operations.
     private func drawOperationHost() -> SimRedisHost? {
         let machine = self.nodes[Int(self.redis.operationRandom.below(UInt64(self.plan.machineCount)))]
-        guard let life = machine.life, life.node.membership.me.format >= .keyOperations else { return nil }
-        return life.redis
+        guard let incarnation = machine.incarnation, incarnation.node.membership.me.format >= .keyOperations else {
+            return nil
+        }
+        return incarnation.redis
     }
 
     /// However often the client sends the increment, it may count once at most.
@@ -131,7 +133,9 @@ extension RedisCluster {
     /// Hands a key operation to the executor of a node, and returns its reply; nil if there is none within a minute.
     package func perform(_ request: KeyOperationRequest, at node: Int = 0) throws -> ClientResponse? {
         var response: ClientResponse?
-        self.world.nodes[node].life?.redis?.service.executor.perform(request, timeout: .seconds(3)) { response = $0 }
+        self.world.nodes[node].incarnation?.redis?.service.executor.perform(request, timeout: .seconds(3)) {
+            response = $0
+        }
         try self.wait(.seconds(60)) { response != nil }
         return response
     }

@@ -6,7 +6,7 @@ extension RedisCluster {
     package func owners(of name: ObjectName) -> [Int] { self.world.owners(of: name) }
 
     /// Delays the messages that one node sends to another until `span` has passed.
-    package func holdMessages(from sender: Int, to receiver: Int, for span: TimeSpan) {
+    package func delayMessages(from sender: Int, to receiver: Int, for span: TimeSpan) {
         self.world.links.clog(from: sender, to: receiver, until: self.now.advanced(by: span))
     }
 
@@ -32,7 +32,7 @@ extension RedisCluster {
 
     /// Lets time pass until a node is connected to all others that run.
     package func awaitLinks(of node: Int) throws {
-        let peers = self.world.nodes.filter { $0.life != nil && $0.index != node }.map(\.index)
+        let peers = self.world.nodes.filter { $0.incarnation != nil && $0.index != node }.map(\.index)
         let isLinked = { peers.allSatisfy { self.world.connections.isWhole(node, $0) } }
         try self.wait(.seconds(30), until: isLinked)
         guard isLinked() else { throw Violation("membership", "node \(node) is not connected to all peers after 30 s") }

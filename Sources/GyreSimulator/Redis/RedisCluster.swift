@@ -76,19 +76,21 @@ package final class RedisCluster {
     }
 
     private func host(_ node: Int) -> SimRedisHost {
-        guard let host = self.world.nodes[node].life?.redis else { preconditionFailure("node \(node) is down") }
+        guard let host = self.world.nodes[node].incarnation?.redis else { preconditionFailure("node \(node) is down") }
         return host
     }
 
     /// Lets the nodes that run end a turn of 1 ms wherever they can, or nowhere.
     package func splitWork(_ splits: Bool = true) {
-        for node in self.world.nodes { node.life?.redis?.turnOdds = splits ? 1 : 0 }
+        for node in self.world.nodes { node.incarnation?.redis?.turnOdds = splits ? 1 : 0 }
     }
 
     /// Makes lists long from so many bytes on.
     package func sealLists(from long: Int, every segment: Int) {
         (self.world.redis.sealingRule.longBytes, self.world.redis.sealingRule.segmentBytes) = (long, segment)
-        for node in self.world.nodes { node.life?.redis?.service.executor.sealingRule = self.world.redis.sealingRule }
+        for node in self.world.nodes {
+            node.incarnation?.redis?.service.executor.sealingRule = self.world.redis.sealingRule
+        }
     }
 
     /// Tells a node how much room its disk has.
@@ -231,7 +233,7 @@ package final class RedisCluster {
 
     /// Whether the first node may write a format, as far as other regions are concerned.
     package func regionsRead(_ format: FormatVersion) -> Bool {
-        self.world.witness?.life?.node.regionsRead(format) ?? false
+        self.world.witness?.incarnation?.node.regionsRead(format) ?? false
     }
 
     /// All objects and tombstones on the disks.

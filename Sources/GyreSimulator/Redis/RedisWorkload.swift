@@ -77,7 +77,7 @@ extension SimWorld {
         let (kind, key) = (self.redis.random.below(10), Int(self.redis.random.below(30)))
         for _ in 0..<(self.redis.random.chance(1, in: 5) ? 3 : 1) {
             let machine = self.nodes[Int(self.redis.random.below(UInt64(self.plan.machineCount)))]
-            guard let host = machine.life?.redis else { continue }
+            guard let host = machine.incarnation?.redis else { continue }
             if self.options.plantedBug?.isOfBank ?? self.redis.random.chance(1, in: 2) { self.useBank(at: host) }
             if key % 4 == 0 { self.useStream(at: host) }
             if key % 4 == 1 { self.useBacklog(at: host) }

@@ -7,7 +7,7 @@ package final class SimConnection {
     /// The node's side, which the client keeps alive.
     private final class Outlet: Connection {
         weak var owner: SimConnection?
-        var remoteHost: String { self.owner?.ownHost ?? "" }
+        var remoteHost: String { self.owner?.localHost ?? "" }
         var remote: String { "\(self.remoteHost):1" }
 
         func write(_ reply: Reply, _ version: ProtocolVersion) {
@@ -21,7 +21,7 @@ package final class SimConnection {
         }
 
         func writeOverloaded(times: Int) { for _ in 0..<times { self.write(.overloaded, .two) } }
-        func admits(_ message: Reply, behind heldBytes: Int) -> Bool { true }
+        func admits(_ message: Reply, behind bufferedBytes: Int) -> Bool { true }
         func wake() { self.owner?.wake() }
         func endAfterReplies() { self.owner?.parser = CommandParser() }
         func run(_ request: ServerRequest) throws -> Reply? {
@@ -35,7 +35,7 @@ package final class SimConnection {
     /// The node's side of it.
     package let client: Client
     /// The client's IP address.
-    package var ownHost = "127.0.0.1"
+    package var localHost = "127.0.0.1"
     private var parser = CommandParser()
     /// What has come and was not taken yet, as values and as bytes.
     private(set) var replies: [Reply] = []
@@ -87,7 +87,7 @@ package final class SimConnection {
 
     /// Whether every command has its reply.
     package var isAnswered: Bool {
-        !self.isAwake && self.parser.bytesHeld == 0 && self.client.pendingCount == 0 && !self.client.isHeldUp
+        !self.isAwake && self.parser.bufferedBytes == 0 && self.client.pendingCount == 0 && !self.client.isPaused
     }
 
     /// Ends it, as a client that is killed does.
@@ -98,11 +98,11 @@ package final class SimConnection {
         self.isAwake = true
         self.host.later { () throws(Violation) in
             self.isAwake = false
-            while !self.client.isHeldUp, (try? self.parser.next()) == true {
+            while !self.client.isPaused, (try? self.parser.next()) == true {
                 let (command, arguments) = (CommandTable.find(self.parser.name), self.parser.arguments)
                 self.parser.consume()
                 self.client.begin(command, at: self.host.instant)
-                self.client.hasMoreInput = self.parser.bytesHeld > 0
+                self.client.hasMoreInput = self.parser.bufferedBytes > 0
                 self.client.run(command, arguments)
             }
             self.client.endInput()

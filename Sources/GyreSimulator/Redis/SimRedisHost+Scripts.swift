@@ -99,11 +99,11 @@ extension SimRedisHost {
 extension RedisCluster {
     /// How many scripts of a node would occupy a process now.
     package func runningScriptCount(of node: Int) -> Int {
-        self.world.nodes[node].life?.redis?.scriptSessions.count ?? 0
+        self.world.nodes[node].incarnation?.redis?.scriptSessions.count ?? 0
     }
 
     /// How often a node has left its event loop to run scripts.
     package func scriptSequenceCount(of node: Int) -> Int {
-        self.world.nodes[node].life?.redis?.scriptSequenceCount ?? 0
+        self.world.nodes[node].incarnation?.redis?.scriptSequenceCount ?? 0
     }
 }

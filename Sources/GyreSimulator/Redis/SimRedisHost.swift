@@ -17,7 +17,7 @@ final class SimRedisHost: RedisHost {
 
     unowned let world: SimWorld
     private unowned let machine: SimNode
-    private let life: UInt64
+    private let incarnation: UInt64
     private var random: SeededRandom
     private var turns: SeededRandom
     /// One of so many looks finds that the turn is over; none for 0.
@@ -40,15 +40,15 @@ final class SimRedisHost: RedisHost {
         clientNumber: self.random.next())
 
     init(_ world: SimWorld, _ machine: SimNode) {
-        (self.world, self.machine, self.life) = (world, machine, machine.lives)
-        self.random = machine.randomRoot.split("redis", index: machine.lives)
-        self.turns = machine.randomRoot.split("turns", index: machine.lives)
+        (self.world, self.machine, self.incarnation) = (world, machine, machine.incarnationNumber)
+        self.random = machine.randomRoot.split("redis", index: machine.incarnationNumber)
+        self.turns = machine.randomRoot.split("turns", index: machine.incarnationNumber)
         self.service.executor.sealingRule = world.redis.sealingRule
     }
 
     /// Has `body` done later, unless this life is over by then.
     func later(_ span: TimeSpan = .zero, _ body: @escaping () throws(Violation) -> Void) {
-        self.world.queue.schedule(.redis(node: self.machine.index, life: self.life, body), after: span)
+        self.world.queue.schedule(.redis(node: self.machine.index, incarnation: self.incarnation, body), after: span)
     }
 
     private func feed(_ input: NodeInput) {
@@ -73,10 +73,12 @@ final class SimRedisHost: RedisHost {
     private var clocks: Now { self.machine.clocks(at: self.world.queue.now) }
 
     var instant: Instant { self.clocks.instant }
-    var lastFlush: Instant? { self.machine.life?.node.lastFlush }
-    var clusterTime: WallTime { self.machine.life?.node.clusterTime(at: self.clocks) ?? self.clocks.wall }
-    var removalTime: WallTime { self.machine.life?.node.removalTime(at: self.clocks) ?? WallTime(milliseconds: 0) }
-    var isTimeDisputed: Bool { self.machine.life?.node.isTimeDisputed ?? false }
+    var lastFlush: Instant? { self.machine.incarnation?.node.lastFlush }
+    var clusterTime: WallTime { self.machine.incarnation?.node.clusterTime(at: self.clocks) ?? self.clocks.wall }
+    var removalTime: WallTime {
+        self.machine.incarnation?.node.removalTime(at: self.clocks) ?? WallTime(milliseconds: 0)
+    }
+    var isTimeDisputed: Bool { self.machine.incarnation?.node.isTimeDisputed ?? false }
 
     var isTurnOver: Bool { self.turnOdds > 0 && self.turns.below(self.turnOdds) == 0 }
     func goOnLater(_ body: @escaping () -> Void) { self.later(.milliseconds(1), body) }
@@ -129,7 +131,7 @@ final class SimRedisHost: RedisHost {
         if [.commitKeyByKey, .watchWithoutLocks].contains(self.world.options.plantedBug) { return false }
         // A backup may contain part of a transaction that runs key by key, so such a transaction fails instead.
         if self.world.backups != nil { return true }
-        let isAtomic = self.machine.life?.node.commitsAtomically(names) ?? false
+        let isAtomic = self.machine.incarnation?.node.commitsAtomically(names) ?? false
         if !isAtomic, names.contains(where: Bank.has), self.world.plan.redisServesMinorities {
             self.world.redis.bank.mayBeUnbalanced = true
         }
@@ -137,32 +139,36 @@ final class SimRedisHost: RedisHost {
     }
 
     func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
-        self.machine.life?.node.collectionLimits(in: bucket) ?? .ordinary
+        self.machine.incarnation?.node.collectionLimits(in: bucket) ?? .ordinary
     }
 
     func usesBallots(in bucket: ByteBuffer) -> Bool {
         // The executor then relies on the probe for strict keys too, and the planted bug skips the probe.
         if self.world.options.plantedBug == .readWithoutProbe { return false }
-        return self.machine.life?.node.usesBallots(in: bucket) ?? false
+        return self.machine.incarnation?.node.usesBallots(in: bucket) ?? false
     }
 
-    var majority: Int { self.machine.life?.node.quorum.majority ?? 1 }
+    var majority: Int { self.machine.incarnation?.node.quorum.majority ?? 1 }
 
     /// The place of its node in the world.
     var index: Int { self.machine.index }
 
     var diskFormat: FormatVersion { self.machine.diskFormat }
-    func mergesByRules(_ name: ObjectName) -> Bool { self.machine.life?.node.mergesByRules(in: name.bucket) ?? false }
+    func mergesByRules(_ name: ObjectName) -> Bool {
+        self.machine.incarnation?.node.mergesByRules(in: name.bucket) ?? false
+    }
 
-    func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.machine.life?.node.mayHaveKeys(in: bucket) ?? false }
-    func isFirstOwner(of name: ObjectName) -> Bool { self.machine.life?.node.isFirstOwner(of: name) ?? false }
-    var sealingTable: SealingTable? { self.machine.life?.node.sealingTable }
-    func safeWrites(like name: ObjectName) -> QuorumSize { self.machine.life?.node.safeWrites(like: name) ?? .all }
-    func hasSlowOwner(_ name: ObjectName) -> Bool { self.machine.life?.node.hasSlowOwner(name) ?? false }
-    func needsSlowOwner(_ names: [ObjectName]) -> Bool { self.machine.life?.node.needsSlowOwner(names) ?? false }
+    func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.machine.incarnation?.node.mayHaveKeys(in: bucket) ?? false }
+    func isFirstOwner(of name: ObjectName) -> Bool { self.machine.incarnation?.node.isFirstOwner(of: name) ?? false }
+    var sealingTable: SealingTable? { self.machine.incarnation?.node.sealingTable }
+    func safeWrites(like name: ObjectName) -> QuorumSize {
+        self.machine.incarnation?.node.safeWrites(like: name) ?? .all
+    }
+    func hasSlowOwner(_ name: ObjectName) -> Bool { self.machine.incarnation?.node.hasSlowOwner(name) ?? false }
+    func needsSlowOwner(_ names: [ObjectName]) -> Bool { self.machine.incarnation?.node.needsSlowOwner(names) ?? false }
 
     func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
-        self.machine.life?.node.hasQuorum(for: name, writes: writes) ?? false
+        self.machine.incarnation?.node.hasQuorum(for: name, writes: writes) ?? false
     }
 
     func doAside<Result: Sendable>(_ work: @escaping @Sendable () -> Result, then: @escaping (Result) -> Void) {
@@ -175,12 +181,12 @@ final class SimRedisHost: RedisHost {
     func release(_ lock: RequestID) { self.feed(.release(lock)) }
     func renew(_ lock: RequestID) { self.feed(.renew(lock)) }
 
-    func leavesPromiseOpen(_ lock: RequestID) -> Bool { self.machine.life?.node.leavesPromiseOpen(lock) ?? true }
+    func leavesPromiseOpen(_ lock: RequestID) -> Bool { self.machine.incarnation?.node.leavesPromiseOpen(lock) ?? true }
 
     func leaseLeft(of lock: RequestID) -> TimeSpan {
         let now = self.instant
         if self.skippedLocks.contains(lock) { return .seconds(1) }
-        return self.machine.life?.node.leaseLeft(of: lock, at: now) ?? .zero
+        return self.machine.incarnation?.node.leaseLeft(of: lock, at: now) ?? .zero
     }
 
     // MARK: - RedisHost
@@ -192,12 +198,12 @@ final class SimRedisHost: RedisHost {
     var nodeID: NodeID { self.machine.id }
     var peerCount: Int { self.peers.count }
     var isStopping = false
-    var isRingChanging: Bool { self.machine.life?.node.isRingChanging ?? false }
-    var servesClients: Bool { self.machine.life?.node.servesClients ?? false }
-    var shedsClients: Bool { self.machine.life?.node.health.shedsClients ?? false }
-    var isIsolated: Bool { self.machine.life?.node.health.fault == .isolated }
-    var isNormalMember: Bool { self.machine.life?.node.membership.me.state == .normal }
-    var nodesNeeded: Int { self.machine.life?.node.quorum.reads ?? 1 }
+    var isRingChanging: Bool { self.machine.incarnation?.node.isRingChanging ?? false }
+    var servesClients: Bool { self.machine.incarnation?.node.servesClients ?? false }
+    var shedsClients: Bool { self.machine.incarnation?.node.health.shedsClients ?? false }
+    var isIsolated: Bool { self.machine.incarnation?.node.health.fault == .isolated }
+    var isNormalMember: Bool { self.machine.incarnation?.node.membership.me.state == .normal }
+    var nodesNeeded: Int { self.machine.incarnation?.node.quorum.reads ?? 1 }
 
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool {
         guard let index = self.world.indexByID[node] else { return false }
@@ -205,13 +211,17 @@ final class SimRedisHost: RedisHost {
             && min(self.world.nodes[index].format, self.machine.format) >= format
     }
 
-    func isMember(_ node: NodeID) -> Bool { self.machine.life?.node.membership.record(of: node)?.state != .removed }
+    func isMember(_ node: NodeID) -> Bool {
+        self.machine.incarnation?.node.membership.record(of: node)?.state != .removed
+    }
 
-    var memberCount: Int { self.machine.life?.node.ring.members.count ?? 0 }
-    var routingStamp: UInt64 { self.machine.life?.node.routingStamp ?? 0 }
-    func canReach(_ node: NodeID) -> Bool { self.machine.life?.node.canReach(node) ?? false }
-    func isPrompt(_ node: NodeID) -> Bool { self.machine.life?.node.isPrompt(node) ?? false }
-    func reachableOwners(of name: ObjectName) -> [NodeID] { self.machine.life?.node.reachableOwners(of: name) ?? [] }
+    var memberCount: Int { self.machine.incarnation?.node.ring.members.count ?? 0 }
+    var routingStamp: UInt64 { self.machine.incarnation?.node.routingStamp ?? 0 }
+    func canReach(_ node: NodeID) -> Bool { self.machine.incarnation?.node.canReach(node) ?? false }
+    func isPrompt(_ node: NodeID) -> Bool { self.machine.incarnation?.node.isPrompt(node) ?? false }
+    func reachableOwners(of name: ObjectName) -> [NodeID] {
+        self.machine.incarnation?.node.reachableOwners(of: name) ?? []
+    }
 
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void {
         var isCancelled = false
@@ -229,9 +239,11 @@ final class SimRedisHost: RedisHost {
         }
     }
 
-    var isLinked: Bool { self.machine.life?.node.isLinked ?? false }
+    var isLinked: Bool { self.machine.incarnation?.node.isLinked ?? false }
 
-    func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? { self.machine.life?.node.refusal(ofWritesTo: bucket) }
+    func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
+        self.machine.incarnation?.node.refusal(ofWritesTo: bucket)
+    }
 
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer) {
         self.feed(.link(.publish(channel: channel, message: message)))
@@ -239,7 +251,9 @@ final class SimRedisHost: RedisHost {
 
     func reportChanges(for span: TimeSpan) { self.feed(.notify(span)) }
     func reportStoredChanges(_ isOn: Bool) { self.feed(.reportStored(isOn)) }
-    func allMembersRead(_ format: FormatVersion) -> Bool { self.machine.life?.node.allMembersRead(format) ?? false }
+    func allMembersRead(_ format: FormatVersion) -> Bool {
+        self.machine.incarnation?.node.allMembersRead(format) ?? false
+    }
     func bounded(_ response: ClientResponse) -> ClientResponse { response }
     func expect(values: Int, inPlaceOf old: Int) {}
     func record(_ operation: OperationKind, _ response: ClientResponse?, isError: Bool, bytes: Int, took span: TimeSpan)
@@ -249,7 +263,8 @@ final class SimRedisHost: RedisHost {
     // MARK: - Scripts
 
     func lacksRecord(of name: ObjectName) -> Bool {
-        guard let ring = self.machine.life?.node.ring, case .absent = self.machine.disk.engine.held(name) else {
+        guard let ring = self.machine.incarnation?.node.ring, case .absent = self.machine.disk.engine.storedRecord(name)
+        else {
             return false
         }
         return ring.owners(of: ring.partition(of: name.token)).contains(self.nodeID)

@@ -69,7 +69,7 @@ struct CopyTrial {
         for _ in 0..<self.random.within(1...6) {
             try self.regions.wait(.milliseconds(self.random.within(1...700)))
             guard let machine = world.members.randomElement(using: &self.random) else { continue }
-            machine.life?.redis?.connect().send(commands + ["SET stray v"]) { _ in }
+            machine.incarnation?.redis?.connect().send(commands + ["SET stray v"]) { _ in }
             guard self.random.chance(1, in: 3) else { continue }
             try world.stop(machine.index, losingPower: self.random.chance(1, in: 2))
             try world.start(machine.index)

@@ -62,6 +62,6 @@ extension LinkedRegions {
 
     /// For each running node of a region, why it considers its region removed.
     package func removals(in region: Int) -> [RemovalCause?] {
-        self.worlds[region].members.compactMap(\.life).map { $0.node.regionRemoval }
+        self.worlds[region].members.compactMap(\.incarnation).map { $0.node.regionRemoval }
     }
 }

@@ -13,7 +13,7 @@ package final class LinkedRegions {
 
     /// One direction of a connection.
     final class Way {
-        let (number, region, node, life): (UInt64, Int, Int, UInt64)
+        let (number, region, node, incarnation): (UInt64, Int, Int, UInt64)
         /// Where it comes from.
         let source: Int
         /// Nil for its end.
@@ -22,8 +22,8 @@ package final class LinkedRegions {
         var isOver = false
 
         init(_ number: UInt64, from source: Int, to region: Int, _ machine: SimNode) {
-            (self.number, self.source, self.region, self.node, self.life) = (
-                number, source, region, machine.index, machine.lives
+            (self.number, self.source, self.region, self.node, self.incarnation) = (
+                number, source, region, machine.index, machine.incarnationNumber
             )
         }
     }
@@ -36,7 +36,7 @@ package final class LinkedRegions {
     package private(set) var replayCount = 0
     private(set) var now: Instant
     private(set) var ways: [Way] = []
-    private var dials: [(due: Instant, region: Int, node: Int, life: UInt64, address: PeerAddress)] = []
+    private var dials: [(due: Instant, region: Int, node: Int, incarnation: UInt64, address: PeerAddress)] = []
     private var cuts: Set<[Int]> = []
     private var lastNumber: UInt64 = 0
     var worlds: [SimWorld] { self.clusters.map(\.world) }
@@ -98,7 +98,7 @@ package final class LinkedRegions {
         -> ClientResponse
     {
         var response: ClientResponse?
-        self.worlds[region].witness?.life?.redis?.ask(request, timeout: timeout) { response = $0 }
+        self.worlds[region].witness?.incarnation?.redis?.ask(request, timeout: timeout) { response = $0 }
         try self.wait(timeout) { response != nil }
         return response ?? .failed(.timeout)
     }
@@ -106,7 +106,7 @@ package final class LinkedRegions {
     /// The same with Redis commands, as `RedisCluster.ask`.
     @discardableResult
     package func ask(_ commands: [String], in region: Int) throws(Violation) -> String {
-        guard let client = self.worlds[region].witness?.life?.redis?.connect() else { return "" }
+        guard let client = self.worlds[region].witness?.incarnation?.redis?.connect() else { return "" }
         defer { client.close() }
         client.send(commands)
         try self.wait(.seconds(60)) { client.isAnswered }
@@ -114,11 +114,13 @@ package final class LinkedRegions {
     }
 
     /// What the first node of a region says of its links.
-    package func links(of region: Int) -> [LinkFigures] { self.worlds[region].witness?.life?.node.linkFigures ?? [] }
+    package func links(of region: Int) -> [LinkFigures] {
+        self.worlds[region].witness?.incarnation?.node.linkFigures ?? []
+    }
 
     /// For each running node of a region, the region whose first fill keeps it from being ready.
     package func awaitedRegions(in region: Int) -> [String?] {
-        self.worlds[region].members.compactMap(\.life).map { $0.node.regionAwaitedForReadiness }
+        self.worlds[region].members.compactMap(\.incarnation).map { $0.node.regionAwaitedForReadiness }
     }
 
     /// Lets nothing pass from a region to the others, and unless `isOneWay` nothing back; nil mends all.
@@ -142,7 +144,7 @@ package final class LinkedRegions {
             for world in worlds { try world.run(to: self.now) }
             while let dial = self.dials.first, dial.due <= self.now {
                 self.dials.removeFirst()
-                if worlds[dial.region].nodes[dial.node].lives == dial.life {
+                if worlds[dial.region].nodes[dial.node].incarnationNumber == dial.incarnation {
                     try self.connect(dial.node, in: dial.region, to: dial.address)
                 }
             }
@@ -152,19 +154,21 @@ package final class LinkedRegions {
     }
 
     private func connect(_ node: Int, in region: Int, to address: PeerAddress) throws(Violation) {
-        let own = self.worlds[region]
+        let local = self.worlds[region]
         for (other, world) in self.worlds.enumerated()
         where self.cuts.isDisjoint(with: [[region, other], [other, region]]) {
-            guard let machine = world.nodes.first(where: { $0.address == address && $0.life != nil }) else { continue }
+            guard let machine = world.nodes.first(where: { $0.address == address && $0.incarnation != nil }) else {
+                continue
+            }
             self.lastNumber += 1
             self.ways += [
                 Way(self.lastNumber, from: region, to: other, machine),
-                Way(self.lastNumber, from: other, to: region, own.nodes[node]),
+                Way(self.lastNumber, from: other, to: region, local.nodes[node]),
             ]
             try world.feed(machine.index, .link(.opened(self.lastNumber, dialled: nil)))
-            return try own.feed(node, .link(.opened(self.lastNumber, dialled: address)))
+            return try local.feed(node, .link(.opened(self.lastNumber, dialled: address)))
         }
-        try own.feed(node, .link(.failed(address, reason: "no answer")))
+        try local.feed(node, .link(.failed(address, reason: "no answer")))
     }
 
     private func deliver(_ way: Way, in world: SimWorld) throws(Violation) {
@@ -173,8 +177,8 @@ package final class LinkedRegions {
             self.now >= way.stalledUntil || self.overtakes(frame.message), !way.isOver
         {
             way.frames.removeFirst()
-            way.isOver = frame.message == nil || world.nodes[way.node].lives != way.life
-            guard world.nodes[way.node].lives == way.life else {
+            way.isOver = frame.message == nil || world.nodes[way.node].incarnationNumber != way.incarnation
+            guard world.nodes[way.node].incarnationNumber == way.incarnation else {
                 return try self.carryOut(.close(way.number), of: way.node, in: way.region)
             }
             try world.feed(way.node, .link(frame.message.map { .received(way.number, $0) } ?? .closed(way.number)))
@@ -186,13 +190,13 @@ package final class LinkedRegions {
         switch effect {
         case .dial(let address):
             self.dials.append(
-                (self.now.advanced(by: .milliseconds(200)), region, node, world.nodes[node].lives, address))
+                (self.now.advanced(by: .milliseconds(200)), region, node, world.nodes[node].incarnationNumber, address))
         case .findLargeCollection(let number):
-            let names = world.members.flatMap { $0.life?.node.storedLargeCollections().map(\.name) ?? [] }
-            world.nodes[node].life?.node.noteLargeCollection(names.min(), forLink: number)
+            let names = world.members.flatMap { $0.incarnation?.node.storedLargeCollections().map(\.name) ?? [] }
+            world.nodes[node].incarnation?.node.noteLargeCollection(names.min(), forLink: number)
         case .replay(let tag, let request):
             self.replayCount += 1
-            world.nodes[node].life?.redis?.replay(request, tag: tag)
+            world.nodes[node].incarnation?.redis?.replay(request, tag: tag)
         case .close(let number): self.way(number, from: region)?.frames.append((due, nil))
         case .send(let number, let message):
             guard let way = self.way(number, from: region),

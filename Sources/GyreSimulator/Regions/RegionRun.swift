@@ -98,7 +98,7 @@ final class RegionRun {
     }
 
     private func host(in region: Int) -> SimRedisHost? {
-        self.worlds[region].members.randomElement(using: &self.random)?.life?.redis
+        self.worlds[region].members.randomElement(using: &self.random)?.incarnation?.redis
     }
 
     private func readFeeds() {
@@ -251,7 +251,8 @@ final class RegionRun {
 
     private func firstDifference() -> String? {
         Set(self.worlds.flatMap(\.storedNames)).sorted().first { name in
-            Set(self.worlds.flatMap { world in world.owners(of: name).map { world.nodes[$0].disk.held(name) } }).count
+            Set(self.worlds.flatMap { world in world.owners(of: name).map { world.nodes[$0].disk.storedBody(name) } })
+                .count
                 > 1
         }.map { "the replicas of \($0) still differ after the faults ended" }
     }

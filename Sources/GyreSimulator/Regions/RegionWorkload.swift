@@ -105,7 +105,7 @@ final class RegionWorkload {
 
     /// Checks the disks of a region together; an owner that is behind is the region's own matter.
     func check(_ world: SimWorld) throws(Violation) {
-        let now = world.witness?.life?.redis?.clusterTime ?? WallTime(milliseconds: 0)
+        let now = world.witness?.incarnation?.redis?.clusterTime ?? WallTime(milliseconds: 0)
         func shown(_ key: String) -> Version? {
             (try? ObjectName(bucket: Database.buckets[0], key: ByteBuffer(string: key))).flatMap {
                 world.joined($0).merged(at: now).versions.first

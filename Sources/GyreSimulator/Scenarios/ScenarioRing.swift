@@ -19,7 +19,9 @@ extension ScenarioStage {
     /// A dead node is banned. Its disk goes with it, and one disk a scenario may.
     func remove(_ node: Int, at asked: Int) throws(Violation) -> String? {
         let machine = self.world.nodes[node]
-        guard machine.life == nil else { return try self.operate(.remove(machine.id, isForced: false), at: asked) }
+        guard machine.incarnation == nil else {
+            return try self.operate(.remove(machine.id, isForced: false), at: asked)
+        }
         guard !self.world.hasLostDisk else { return ScenarioText.oneDisk }
         let id = machine.id
         try self.world.loseDisk(of: node)
@@ -31,7 +33,7 @@ extension ScenarioStage {
     func replace(_ old: Int, with new: Int) throws(Violation) -> String? {
         let machine = self.world.nodes[old]
         let id = machine.id
-        let isDead = machine.life == nil
+        let isDead = machine.incarnation == nil
         if isDead {
             guard !self.world.hasLostDisk else { return ScenarioText.oneDisk }
             try self.world.loseDisk(of: old)
@@ -50,8 +52,8 @@ extension ScenarioStage {
 
     /// Who owns ranges, and whom a change waits for.
     func ring(at node: Int) -> String {
-        guard let life = self.world.nodes[node].life else { return "down" }
-        let state = life.node.ringState
+        guard let incarnation = self.world.nodes[node].incarnation else { return "down" }
+        let state = incarnation.node.ringState
         func names(_ members: [RingMember]) -> String {
             members.map { member in
                 self.world.nodes.first { $0.id == member.node }.map { self.scenario.nodes[$0.index] }
@@ -60,7 +62,7 @@ extension ScenarioStage {
         }
         let base = "version \(state.version): \(names(state.base))"
         guard let next = state.next else { return base }
-        let late = life.node.ringWaitsFor.map { late in
+        let late = incarnation.node.ringWaitsFor.map { late in
             self.world.nodes.first { $0.id == late }.map { self.scenario.nodes[$0.index] } ?? "a node that is gone"
         }
         return "\(base); becomes \(names(next)), waits for \(late.sorted().joined(separator: " "))"

@@ -164,7 +164,7 @@ struct ScenarioStage {
             self.world.nodes[node].isPutBack = true
         case .rot(let key, let node):
             guard self.mayLose(node) else { return ScenarioText.oneDisk }
-            guard self.world.nodes[node].disk.held(self.name(key)) != nil else { return "nothing is there" }
+            guard self.world.nodes[node].disk.storedBody(self.name(key)) != nil else { return "nothing is there" }
             try self.world.rot(self.index(key), at: node, bit: 77)
         case .lose(let key, let node):
             guard self.mayLose(node) else { return ScenarioText.oneDisk }
@@ -229,7 +229,7 @@ struct ScenarioStage {
         world.operations.append(operation)
         let index = world.operations.count - 1
         world.ask(index)
-        let limit = world.queue.now.advanced(by: SimWorld.clientPatience).advanced(by: .seconds(1))
+        let limit = world.queue.now.advanced(by: SimWorld.clientTimeout).advanced(by: .seconds(1))
         try world.run(until: limit, isDone: { world.operations[index].isOver })
         return world.told?.answers.removeValue(forKey: index)
     }

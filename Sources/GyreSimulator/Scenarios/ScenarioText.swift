@@ -90,11 +90,11 @@ extension ScenarioStage {
             }
             return self.isEqual(key) ? "yes" : "no"
         case .trees(let node):
-            guard let life = machines[node].life else { return "down" }
-            return "\(life.node.treesBuilt) of \(self.scenario.plan.partitionCount) built"
+            guard let incarnation = machines[node].incarnation else { return "down" }
+            return "\(incarnation.node.treesBuilt) of \(self.scenario.plan.partitionCount) built"
         case .counter(let name, let node):
-            guard let life = machines[node].life else { return "down" }
-            return life.node.counters.named.first { $0.name == name }.map { "\($0.value)" } ?? "no such counter"
+            guard let incarnation = machines[node].incarnation else { return "down" }
+            return incarnation.node.counters.named.first { $0.name == name }.map { "\($0.value)" } ?? "no such counter"
         case .events: return self.events()
         case .ring(let node): return self.ring(at: node)
         case .write, .get, .kill, .start, .cut, .mend, .clock, .wipe, .blank, .copy, .putBack, .rot, .lose, .run,
@@ -119,13 +119,13 @@ extension ScenarioStage {
 
     /// The owners of a key in preference order, as the first node sees them that is up.
     private func owners(of key: String) -> [Int] {
-        guard let observer = self.world.nodes.first(where: { $0.life != nil }) else { return [] }
+        guard let observer = self.world.nodes.first(where: { $0.incarnation != nil }) else { return [] }
         return self.world.owners(of: self.name(key), at: observer.index)
     }
 
     private func isEqual(_ key: String) -> Bool {
-        let held = self.owners(of: key).map { self.world.nodes[$0].disk.held(self.name(key)) }
-        return held.allSatisfy { $0 == held.first }
+        let stored = self.owners(of: key).map { self.world.nodes[$0].disk.storedBody(self.name(key)) }
+        return stored.allSatisfy { $0 == stored.first }
     }
 
     private func events() -> String {

@@ -77,23 +77,23 @@ struct MessageRule: Sendable {
 /// Applies the rules of a schedule to the messages between nodes. The last rule that matches a message decides.
 struct MessageFilter {
     /// A message that has reached the machine of its receiver, whose process has not read it yet.
-    struct Held {
+    struct DelayedMessage {
         let message: PeerMessage
         let kind: MessageKind
         let from: Int
         /// The identity that the sender had, which changes when it loses its disk.
         let sender: NodeID
         let to: Int
-        let receiverLife: UInt64
+        let receiverIncarnation: UInt64
     }
 
     /// Further messages are lost instead of held.
-    static let heldMax = 4_096
+    static let delayedMax = 4_096
 
     /// The indices of the machines, in the order of `Schedule.nodeNames`.
     let machines: [Int]
     var rules: [MessageRule] = []
-    private var held: [Held] = []
+    private var delayed: [DelayedMessage] = []
 
     init(machines: [Int]) { self.machines = machines }
 
@@ -102,19 +102,19 @@ struct MessageFilter {
         guard let kind = MessageKind(message),
             let rule = self.rules.last(where: { self.applies($0, to: kind, from: from.index, to: to.index) })
         else { return false }
-        if rule.action == .hold, self.held.count < Self.heldMax {
-            self.held.append(
-                Held(
+        if rule.action == .hold, self.delayed.count < Self.delayedMax {
+            self.delayed.append(
+                DelayedMessage(
                     message: message, kind: kind, from: from.index, sender: from.id, to: to.index,
-                    receiverLife: to.lives))
+                    receiverIncarnation: to.incarnationNumber))
         }
         return rule.action != .pass
     }
 
     /// Removes and returns the held messages that match a rule, in the order in which they were sent.
-    mutating func takeHeld(matching rule: MessageRule) -> [Held] {
-        let all = self.held
-        self.held = all.filter { !self.applies(rule, to: $0.kind, from: $0.from, to: $0.to) }
+    mutating func takeDelayed(matching rule: MessageRule) -> [DelayedMessage] {
+        let all = self.delayed
+        self.delayed = all.filter { !self.applies(rule, to: $0.kind, from: $0.from, to: $0.to) }
         return all.filter { self.applies(rule, to: $0.kind, from: $0.from, to: $0.to) }
     }
 

@@ -109,7 +109,7 @@ package struct ScheduleRunner {
 
     private func send(_ request: Schedule.Request, to node: Int, awaitsReply: Bool) throws(Violation) {
         let name = Schedule.nodeNames[node]
-        guard let host = self.machine(node).life?.redis else {
+        guard let host = self.machine(node).incarnation?.redis else {
             throw Violation("schedule", "a command is sent to \(name), which is down")
         }
         var isAnswered = false
@@ -132,10 +132,10 @@ package struct ScheduleRunner {
 
     private func release(_ rule: MessageRule) throws(Violation) {
         self.world.messageFilter?.rules.append(rule)
-        for held in self.world.messageFilter?.takeHeld(matching: rule) ?? []
-        where self.world.nodes[held.to].lives == held.receiverLife {
-            self.world.trace?.onMessage(held.message, from: held.from, to: held.to, hasArrived: true)
-            try self.world.receive(held.message, from: held.from, as: held.sender, at: held.to)
+        for delayed in self.world.messageFilter?.takeDelayed(matching: rule) ?? []
+        where self.world.nodes[delayed.to].incarnationNumber == delayed.receiverIncarnation {
+            self.world.trace?.onMessage(delayed.message, from: delayed.from, to: delayed.to, hasArrived: true)
+            try self.world.receive(delayed.message, from: delayed.from, as: delayed.sender, at: delayed.to)
         }
     }
 

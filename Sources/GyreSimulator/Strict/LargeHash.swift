@@ -41,7 +41,7 @@ final class LargeHash {
         let now = self.world.queue.now
         guard now >= self.nextAt else { return }
         self.nextAt = now.advanced(by: Self.interval)
-        let hosts = self.world.members.compactMap { $0.life?.redis }.filter(\.servesClients)
+        let hosts = self.world.members.compactMap { $0.incarnation?.redis }.filter(\.servesClients)
         guard let host = hosts.randomElement(using: &self.random) else { return }
         let present = self.fields.indices.filter { self.fields[$0] == .present }
         let roll = self.random.below(10)
@@ -59,7 +59,7 @@ final class LargeHash {
 
     /// Reads the hash through each of the machines. No read may fail.
     func check(through machines: [SimNode]) throws(Violation) {
-        for host in machines.compactMap({ $0.life?.redis }) {
+        for host in machines.compactMap({ $0.incarnation?.redis }) {
             var reply: Reply?
             self.read(at: host) { reply = $0 }
             try self.world.run(until: self.world.queue.now.advanced(by: .seconds(30)), isDone: { reply != nil })

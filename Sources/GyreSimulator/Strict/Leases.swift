@@ -30,7 +30,8 @@ final class Leases {
         let now = self.world.queue.now
         guard now >= self.nextAt else { return }
         self.nextAt = now.advanced(by: Self.interval)
-        guard let machine = self.world.members.randomElement(using: &self.random), let host = machine.life?.redis,
+        guard let machine = self.world.members.randomElement(using: &self.random),
+            let host = machine.incarnation?.redis,
             host.servesClients, self.pendingCounts[machine.process, default: 0] < Self.pendingPerNodeMax
         else { return }
         let process = machine.process

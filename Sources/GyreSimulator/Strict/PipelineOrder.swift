@@ -73,7 +73,7 @@ final class PipelineOrder {
     func sendIfDue() {
         let now = self.world.queue.now
         guard now >= self.nextAt, self.pipelines.count < Self.pipelinesMax else { return }
-        let hosts = self.world.members.compactMap { $0.life?.redis }.filter(\.servesClients)
+        let hosts = self.world.members.compactMap { $0.incarnation?.redis }.filter(\.servesClients)
         guard let writer = hosts.randomElement(using: &self.random),
             let reader = hosts.randomElement(using: &self.random)
         else { return }

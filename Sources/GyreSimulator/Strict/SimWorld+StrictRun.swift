@@ -86,7 +86,9 @@ extension SimWorld {
     /// Waits until a node reports that the guarantee is in force, which is what an operator does.
     func awaitStrictness() throws(Violation) {
         let isInForce = {
-            self.members.contains { $0.life?.node.strictness(of: BucketName.redisDatabases[0]).guarantee == .inForce }
+            self.members.contains {
+                $0.incarnation?.node.strictness(of: BucketName.redisDatabases[0]).guarantee == .inForce
+            }
         }
         try self.poll(until: self.queue.now.advanced(by: Self.strictnessMax), isDone: isInForce)
         guard isInForce() else { throw Violation("INV 35", "the strict guarantee does not come into force") }
@@ -101,7 +103,7 @@ extension SimWorld {
     /// Reads every key through each of the machines. No read may fail.
     func readAll(_ clients: StrictClients, through machines: [SimNode]) throws(Violation) {
         clients.expectsSuccess = true
-        for host in machines.compactMap({ $0.life?.redis }) {
+        for host in machines.compactMap({ $0.incarnation?.redis }) {
             for key in clients.keys { clients.read(key, at: host) }
             try self.awaitReplies(clients)
         }

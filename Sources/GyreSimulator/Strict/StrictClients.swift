@@ -10,12 +10,12 @@ final class StrictClients {
     /// A request that has not been answered.
     private struct Pending {
         let node: Int
-        let life: UInt64
+        let incarnation: UInt64
         let operation: Int
     }
 
     /// How long a client waits before it sends its next request. The earlier request can still be answered.
-    private static let patience = TimeSpan.milliseconds(400)
+    private static let timeout = TimeSpan.milliseconds(400)
     /// The checker's work grows exponentially with the operations in progress. A client sends nothing while its group
     /// has this many, and avoids a node that has half as many.
     private static let pendingMax = 8
@@ -77,7 +77,7 @@ final class StrictClients {
         self.turns[client] += 1
         let group = self.drawGroup()
         guard let host = self.drawHost(for: group) else { return self.wake(client, after: .milliseconds(50)) }
-        self.wake(client, after: Self.patience)
+        self.wake(client, after: Self.timeout)
         self.send(from: client, on: group, to: host) {
             guard self.turns[client] == turn + 1 else { return }
             self.turns[client] += 1
@@ -117,7 +117,7 @@ final class StrictClients {
             group.contains { $0.text == self.history.operations[request.operation].commands[0].key }
         }
         guard rivals.count < Self.pendingMax else { return nil }
-        let hosts = self.world.members.compactMap { $0.life?.redis }.filter { host in
+        let hosts = self.world.members.compactMap { $0.incarnation?.redis }.filter { host in
             host.servesClients && rivals.count { $0.node == host.index } < Self.pendingMax / 2
         }
         return hosts.randomElement(using: &self.random)
@@ -125,7 +125,7 @@ final class StrictClients {
 
     private func canBeAnswered(_ request: Pending) -> Bool {
         let machine = self.world.nodes[request.node]
-        return machine.life != nil && machine.lives == request.life
+        return machine.incarnation != nil && machine.incarnationNumber == request.incarnation
     }
 
     private func drawCommand(on key: StrictKey) -> StrictCommand {
@@ -284,7 +284,9 @@ final class StrictClients {
     private func begin(_ commands: [HistoryCommand], as client: String, at host: SimRedisHost) -> Int {
         let process = self.world.nodes[host.index].process
         let operation = self.history.begin(commands, by: client, through: process, at: self.now)
-        self.pending.append(Pending(node: host.index, life: self.world.nodes[host.index].lives, operation: operation))
+        self.pending.append(
+            Pending(node: host.index, incarnation: self.world.nodes[host.index].incarnationNumber, operation: operation)
+        )
         self.world.trace?.onOperation(self.history.operations[operation], hasEnded: false)
         return operation
     }

@@ -38,12 +38,12 @@ struct HealthTimeline {
     mutating func observe(_ world: SimWorld) {
         let lastID = world.nodes[world.nodes.count - 1].id
         for machine in world.nodes {
-            guard let life = machine.life else { continue }
-            let health = life.node.health
+            guard let incarnation = machine.incarnation else { continue }
+            let health = incarnation.node.health
             let state = State(
                 fault: health.fault, shedsClients: health.shedsClients,
-                slowPeers: life.node.slowPeers.compactMap { world.indexByID[$0] }.sorted(),
-                faultOfLastNode: life.node.membership.record(of: lastID)?.healthFault)
+                slowPeers: incarnation.node.slowPeers.compactMap { world.indexByID[$0] }.sorted(),
+                faultOfLastNode: incarnation.node.membership.record(of: lastID)?.healthFault)
             guard state != self.states[machine.index] else { continue }
             self.states[machine.index] = state
             self.changes.append(Change(time: world.queue.now, node: machine.index, state: state))

@@ -25,7 +25,7 @@ package struct SickNodeTrial: Sendable {
 
     /// Every trial.
     package static var all: [SickNodeTrial] {
-        let hungDisk = Sickness.hungDisk(holdsReads: false)
+        let hungDisk = Sickness.hungDisk(blocksReads: false)
         let slowDisk = Sickness.slowDisk(sync: .milliseconds(100))
         let slowLink = Sickness.slowLink(delay: .milliseconds(300))
         let pauses = Sickness.pauses(length: .milliseconds(500), period: .seconds(1))

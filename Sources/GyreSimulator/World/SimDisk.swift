@@ -48,18 +48,18 @@ struct SimDisk: Sendable {
     }
 
     /// What is safe under `name`.
-    func held(_ name: ObjectName) -> ByteBuffer? { self.held(RecordPlace(name)) }
+    func storedBody(_ name: ObjectName) -> ByteBuffer? { self.storedBody(RecordPlace(name)) }
 
     /// What is safe at `place`.
-    func held(_ place: RecordPlace) -> ByteBuffer? {
-        guard case .held(let record) = self.engine.held(place) else { return nil }
+    func storedBody(_ place: RecordPlace) -> ByteBuffer? {
+        guard case .present(let record) = self.engine.storedRecord(place) else { return nil }
         return record.body
     }
 
     /// All that is safe about an object: its own record and every hint.
     func knowledge(_ name: ObjectName) -> [Siblings] {
         let hints = self.engine.hintBacklogs.compactMap { backlog -> Siblings? in
-            guard let body = self.held(RecordPlace(name, hintFor: backlog.target)) else { return nil }
+            guard let body = self.storedBody(RecordPlace(name, hintFor: backlog.target)) else { return nil }
             return try? Siblings(encoded: body)
         }
         return [self.siblings(name)] + hints
@@ -67,13 +67,13 @@ struct SimDisk: Sendable {
 
     /// What is safe under `name`, decoded; empty when there is nothing.
     func siblings(_ name: ObjectName) -> Siblings {
-        guard let body = self.held(name) else { return Siblings() }
+        guard let body = self.storedBody(name) else { return Siblings() }
         return (try? Siblings(encoded: body)) ?? Siblings()
     }
 
     /// Whether what is kept under `name` cannot be read.
     func isUnreadable(_ name: ObjectName) -> Bool {
-        if case .corrupt = self.engine.held(name) { return true }
+        if case .corrupt = self.engine.storedRecord(name) { return true }
         return false
     }
 
@@ -281,7 +281,7 @@ extension SimDisk {
                 nil
             )
         case (.mergeByTime, .merge(_, let name, let record, _, _, _)):
-            guard case .held(let mine) = self.engine.held(name) else { return (request, nil) }
+            guard case .present(let mine) = self.engine.storedRecord(name) else { return (request, nil) }
             if Self.time(mine.body) > Self.time(record) {
                 return (request, .merged(mine.digest, clash: false, change: nil))
             }
@@ -313,8 +313,8 @@ extension SimDisk {
     }
 
     private mutating func removeTombstones() {
-        for (name, held) in self.engine.records {
-            if case .held(let record) = held, record.versionCount == 0 { self.remove(name) }
+        for (name, stored) in self.engine.records {
+            if case .present(let record) = stored, record.versionCount == 0 { self.remove(name) }
         }
     }
 

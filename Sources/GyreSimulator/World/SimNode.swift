@@ -47,9 +47,9 @@ final class SimNode {
     var copy: SimDisk?
     var isPutBack = false
     /// The life under way; nil when the node is down.
-    var life: Life?
+    var incarnation: Incarnation?
     /// Counts the lives, so that what was meant for an earlier one is not given to a later one.
-    var lives: UInt64 = 0
+    var incarnationNumber: UInt64 = 0
     /// Counts what happens to the node in all its lives, ticks aside: messages, answers and syncs of its disk.
     var steps: UInt64 = 0
     /// How far the wall clock is off, in milliseconds.
@@ -76,7 +76,7 @@ final class SimNode {
     var hungDiskEvents: [WorldEvent] = []
 
     /// What a process holds in memory.
-    final class Life {
+    final class Incarnation {
         /// The machine under test.
         var node: Node
         /// The node's own generator.
@@ -91,7 +91,7 @@ final class SimNode {
     }
 
     /// Identifies the current process among those of all machines.
-    var process: Int { Int(self.lives) << 16 | self.index }
+    var process: Int { Int(self.incarnationNumber) << 16 | self.index }
 
     init(index: Int, network: Int, id: NodeID, disk: SimDisk, wallOffset: Int64, isSpare: Bool, random: SeededRandom) {
         self.index = index

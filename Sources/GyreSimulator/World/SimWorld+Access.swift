@@ -136,7 +136,7 @@ extension SimWorld {
     private func denial(of need: AccessNeed, to user: UserName, at index: Int) -> String? {
         let memory = SimUsers.Memory(node: index, user: user, need: need)
         if self.users.remembered.contains(memory) { return nil }
-        switch self.nodes[index].life?.node.accessTable.decision(for: user, need) {
+        switch self.nodes[index].incarnation?.node.accessTable.decision(for: user, need) {
         case .denied(let reason):
             self.mark(.requestDenied)
             return reason
@@ -151,21 +151,21 @@ extension SimWorld {
     /// An operator is told that a change is in force: the node that says so must have it on its disk.
     func acknowledgeAccess(_ number: Int, from index: Int) throws(Violation) {
         guard case .admin(.access(let request)) = self.operations[number].request,
-            let table = self.nodes[index].life?.node.accessTable
+            let table = self.nodes[index].incarnation?.node.accessTable
         else { return }
         let me = self.nodes[index].id
-        var own: [AccessRecord] = []
+        var localRecords: [AccessRecord] = []
         switch request {
         case .mode, .users, .user: return
-        case .setMode: if let record = table.modeRecord, record.node == me { own = [.mode(record)] }
+        case .setMode: if let record = table.modeRecord, record.node == me { localRecords = [.mode(record)] }
         case .change(let name, _, _):
             // What others told is in force before it is on this disk.
             for version in table[name]?.versions ?? [] where version.dot.node.writer(among: [me]) == me {
-                own.append(.user(UserRecord(name: name, version: version)))
+                localRecords.append(.user(UserRecord(name: name, version: version)))
             }
         }
         let durable = try self.durableAccess(index)
-        for record in own {
+        for record in localRecords {
             guard durable.covers(record) else {
                 throw Violation(
                     "INV 18", "node \(index) acknowledged a change to \(record.name) that is not on its disk")
@@ -192,7 +192,7 @@ extension SimWorld {
     func convergeAccess() throws(Violation) {
         try self.poll(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.accessIsEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
-        guard self.accessIsEqual, let table = self.witness?.life?.node.accessTable else {
+        guard self.accessIsEqual, let table = self.witness?.incarnation?.node.accessTable else {
             throw Violation("INV 18", "the nodes do not agree on the users")
         }
         for index in self.members.map(\.index) where try self.durableAccess(index).hash != table.hash {
@@ -240,7 +240,8 @@ extension SimWorld {
 
     private var accessIsEqual: Bool {
         self.members.allSatisfy { machine in
-            machine.life != nil && machine.life?.node.accessTable.hash == self.witness?.life?.node.accessTable.hash
+            machine.incarnation != nil
+                && machine.incarnation?.node.accessTable.hash == self.witness?.incarnation?.node.accessTable.hash
         }
     }
 

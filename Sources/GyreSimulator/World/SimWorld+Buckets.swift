@@ -50,7 +50,7 @@ extension SimWorld {
     func convergeBuckets() throws(Violation) {
         try self.poll(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.bucketsAreEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
-        guard self.bucketsAreEqual, let table = self.witness?.life?.node.bucketTable else {
+        guard self.bucketsAreEqual, let table = self.witness?.incarnation?.node.bucketTable else {
             throw Violation("INV 12", "the nodes do not agree on the bucket properties")
         }
         for index in self.members.map(\.index) where try self.durableBuckets(index).hash != table.hash {
@@ -85,7 +85,8 @@ extension SimWorld {
 
     private var bucketsAreEqual: Bool {
         self.members.allSatisfy { machine in
-            machine.life != nil && machine.life?.node.bucketTable.hash == self.witness?.life?.node.bucketTable.hash
+            machine.incarnation != nil
+                && machine.incarnation?.node.bucketTable.hash == self.witness?.incarnation?.node.bucketTable.hash
         }
     }
 }
@@ -93,7 +94,7 @@ extension SimWorld {
 extension BucketTable {
     /// Whether each property has at least the version that it has in `record`.
     fileprivate func includes(_ record: BucketRecord) -> Bool {
-        guard let own = self[record.name] else { return false }
-        return own.merged(with: record) == own
+        guard let local = self[record.name] else { return false }
+        return local.merged(with: record) == local
     }
 }

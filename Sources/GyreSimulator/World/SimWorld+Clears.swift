@@ -12,7 +12,7 @@ struct Clearing {
     var walk: ClearWalk?
     var moment: Moment?
     /// How often another node may still be asked.
-    var patience = 30
+    var retriesLeft = 30
 }
 
 /// Clearing: now and then a client deletes all that the bucket holds, page by page, while others write to it.
@@ -76,11 +76,11 @@ extension SimWorld {
     /// A part of a clear has failed, and another node is asked. False for any other operation, and when the client gives up.
     func clearElsewhere(_ index: Int) -> Bool {
         guard case .clear = self.operations[index].kind, let clearing = self.clearing else { return false }
-        guard clearing.patience > 0, self.isServing else {
+        guard clearing.retriesLeft > 0, self.isServing else {
             self.clearing = nil
             return false
         }
-        self.clearing?.patience -= 1
+        self.clearing?.retriesLeft -= 1
         guard let client = self.operations[index].client, case .admin(let request) = self.operations[index].request
         else {
             return false

@@ -9,7 +9,7 @@ extension SimWorld {
     /// The deadline that clients send with a request.
     static let requestTimeout = TimeSpan.milliseconds(1_000)
     /// How long a client waits for an answer.
-    static let clientPatience = TimeSpan.milliseconds(1_200)
+    static let clientTimeout = TimeSpan.milliseconds(1_200)
     /// The most attempts of one operation.
     static let attemptsMax = 3
 
@@ -63,12 +63,12 @@ extension SimWorld {
                 .request(operation: index, attempt: operation.attempt, node: operation.node), after: span)
         }
         self.queue.schedule(
-            .clientTimeout(operation: index, attempt: operation.attempt), after: Self.clientPatience)
+            .clientTimeout(operation: index, attempt: operation.attempt), after: Self.clientTimeout)
     }
 
     /// A request has arrived; a node that is down answers nothing.
     func onRequest(_ index: Int, _ attempt: Int, node: Int) throws(Violation) {
-        guard self.nodes[node].life != nil else {
+        guard self.nodes[node].incarnation != nil else {
             self.operations[index].isUnheard = true
             return
         }
@@ -86,7 +86,7 @@ extension SimWorld {
     func reply(_ address: ReplyAddress, _ response: ClientResponse, from index: Int) throws(Violation) {
         if address.connection == Self.operatorConnection { return }
         if address.connection == SimRedisHost.connection {
-            return self.nodes[index].life?.redis?.take(response, to: address.request) ?? ()
+            return self.nodes[index].incarnation?.redis?.take(response, to: address.request) ?? ()
         }
         if address.connection == Self.raceConnection { return try self.onRaceAnswer(response, to: address) }
         let number = Int(address.request)

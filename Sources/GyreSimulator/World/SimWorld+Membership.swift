@@ -8,7 +8,7 @@ import GyreStorage
 import NIOCore
 
 /// What the operators of a simulated cluster want, and how far it is.
-enum OperatorWish: Hashable {
+enum OperatorRequest: Hashable {
     /// The machine hands over what it has and goes.
     case leave(Int)
     /// The identity is dead and banned for good.
@@ -30,11 +30,11 @@ extension SimWorld {
     var members: [SimNode] { self.nodes.filter { $0.role == .member } }
 
     /// The first member that is up, whose view stands for that of all once they agree.
-    var witness: SimNode? { self.nodes.first { $0.role == .member && $0.life != nil } }
+    var witness: SimNode? { self.nodes.first { $0.role == .member && $0.incarnation != nil } }
 
     private var leaving: [Int] {
-        self.wishes.compactMap { wish in
-            switch wish {
+        self.operatorRequests.compactMap { request in
+            switch request {
             case .leave(let index): index
             case .remove, .replicas: nil
             case .takePlace(_, let old, _): self.nodes.firstIndex { $0.id == old }
@@ -55,7 +55,7 @@ extension SimWorld {
             try self.join()
             // Two that start together meet each other as soon as the cluster.
             if self.plan.isGentle, self.faultRandom.chance(1, in: 2) { try self.join() }
-        case 2: if mayShrink, let victim { self.wish(.leave(victim.index)) }
+        case 2: if mayShrink, let victim { self.submit(.leave(victim.index)) }
         case 3: if mayShrink, let victim, self.mayLose(victim) { try self.remove(victim) }
         default: if staying.count >= least, let victim { try self.replace(victim) }
         }
@@ -82,7 +82,7 @@ extension SimWorld {
         let old = machine.id
         try self.bury(machine)
         self.mark(.removedDead)
-        self.wish(.remove(old))
+        self.submit(.remove(old))
     }
 
     private func bury(_ machine: SimNode) throws(Violation) {
@@ -97,35 +97,35 @@ extension SimWorld {
         guard let newcomer = try self.join(isHeld: true) else { return }
         if isDead { try self.bury(machine) }
         self.mark(.replaced)
-        self.wish(.takePlace(newcomer.index, of: old, isDead: isDead))
+        self.submit(.takePlace(newcomer.index, of: old, isDead: isDead))
     }
 
     /// An operator begins to ask for something.
-    func wish(_ wish: OperatorWish, after span: TimeSpan? = nil) {
-        guard !self.wishes.contains(wish) else { return }
-        self.wishes.append(wish)
-        self.queue.schedule(.operatorSpeaks(wish), after: span ?? .milliseconds(self.faultRandom.within(1...200)))
+    func submit(_ request: OperatorRequest, after span: TimeSpan? = nil) {
+        guard !self.operatorRequests.contains(request) else { return }
+        self.operatorRequests.append(request)
+        self.queue.schedule(.operatorSpeaks(request), after: span ?? .milliseconds(self.faultRandom.within(1...200)))
     }
 
     /// An operator asks, and asks again until it is so.
-    func onOperator(_ wish: OperatorWish) throws(Violation) {
-        guard self.wishes.contains(wish) else { return }
-        guard !self.isDone(wish) else {
-            self.wishes.removeAll { $0 == wish }
+    func onOperator(_ request: OperatorRequest) throws(Violation) {
+        guard self.operatorRequests.contains(request) else { return }
+        guard !self.isDone(request) else {
+            self.operatorRequests.removeAll { $0 == request }
             return
         }
-        self.queue.schedule(.operatorSpeaks(wish), after: Self.operatorPause)
-        let up = self.members.filter { $0.life != nil }
+        self.queue.schedule(.operatorSpeaks(request), after: Self.operatorPause)
+        let up = self.members.filter { $0.incarnation != nil }
         guard !up.isEmpty else { return }
         let asked = up[Int(self.random.below(UInt64(up.count)))].index
-        for request in self.requests(of: wish) {
+        for ringRequest in self.requests(of: request) {
             let address = ReplyAddress(connection: Self.operatorConnection, request: 0)
-            try self.feed(asked, .client(address, .admin(.ring(request)), timeout: Self.requestTimeout))
+            try self.feed(asked, .client(address, .admin(.ring(ringRequest)), timeout: Self.requestTimeout))
         }
     }
 
-    private func requests(of wish: OperatorWish) -> [RingRequest] {
-        switch wish {
+    private func requests(of request: OperatorRequest) -> [RingRequest] {
+        switch request {
         case .leave(let index): return [.leave(self.nodes[index].id, isForced: true)]
         case .remove(let node): return [.remove(node, isForced: true)]
         case .replicas(let count): return [.replicas(count)]
@@ -134,22 +134,22 @@ extension SimWorld {
             let farewell: RingRequest = isDead ? .remove(old, isForced: true) : .leave(old, isForced: true)
             // The newcomer may be gone itself; a dead node is banned nevertheless.
             if newcomer.role == .gone { return isDead ? [farewell] : [] }
-            guard let life = newcomer.life, life.node.ringState.version > 0 else { return [] }
-            if life.node.ringOwners.contains(where: { $0.node == newcomer.id }) { return [farewell] }
-            guard life.node.ringOwners.contains(where: { $0.node == old }) else {
+            guard let incarnation = newcomer.incarnation, incarnation.node.ringState.version > 0 else { return [] }
+            if incarnation.node.ringOwners.contains(where: { $0.node == newcomer.id }) { return [farewell] }
+            guard incarnation.node.ringOwners.contains(where: { $0.node == old }) else {
                 // Where the place is gone, or somebody else's by now, the newcomer gets one of its own.
                 return isDead ? [.join(newcomer.id), farewell] : [.join(newcomer.id)]
             }
-            return [life.node.membership.me.placeTaken == nil ? .takePlace(newcomer.id, of: old) : farewell]
+            return [incarnation.node.membership.me.placeTaken == nil ? .takePlace(newcomer.id, of: old) : farewell]
         }
     }
 
-    private func isDone(_ wish: OperatorWish) -> Bool {
-        switch wish {
+    private func isDone(_ request: OperatorRequest) -> Bool {
+        switch request {
         case .leave(let index): self.nodes[index].role == .gone
         case .remove(let node): self.isBannedEverywhere(node)
         // The cluster may have too few nodes for it by now.
-        case .replicas(let count): !self.isServing || self.witness?.life?.node.quorum.replicas == count
+        case .replicas(let count): !self.isServing || self.witness?.incarnation?.node.quorum.replicas == count
         case .takePlace(let index, let old, let isDead):
             if self.nodes[index].role == .gone {
                 !isDead || self.isBannedEverywhere(old)
@@ -163,15 +163,15 @@ extension SimWorld {
 
     /// Whether a ring that has formed gives the node a share.
     private func isOwner(_ node: NodeID) -> Bool {
-        guard let life = self.witness?.life, life.node.ringState.version > 0 else { return false }
-        return life.node.ringOwners.contains { $0.node == node }
+        guard let incarnation = self.witness?.incarnation, incarnation.node.ringState.version > 0 else { return false }
+        return incarnation.node.ringOwners.contains { $0.node == node }
     }
 
     /// Whether nobody counts on the node any more; one that went before anybody heard of it need not be banned, and cannot be.
     private func isBannedEverywhere(_ node: NodeID) -> Bool {
         self.members.allSatisfy { machine in
-            guard let life = machine.life else { return false }
-            return life.node.membership.record(of: node).map { $0.state == .removed } ?? true
+            guard let incarnation = machine.incarnation else { return false }
+            return incarnation.node.membership.record(of: node).map { $0.state == .removed } ?? true
         }
     }
 
@@ -194,7 +194,7 @@ extension SimWorld {
             }
         }
         self.oracle.onDiskLost(node: index)
-        self.wishes.removeAll { $0 == .leave(index) }
+        self.operatorRequests.removeAll { $0 == .leave(index) }
     }
 
     /// A node passes a point of a change; true when it ends there.

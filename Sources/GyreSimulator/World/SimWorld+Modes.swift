@@ -8,7 +8,7 @@ extension SimWorld {
     func onModeSwitch() throws(Violation) {
         guard self.isServing else { return }
         self.queue.schedule(.modeSwitch, after: .milliseconds(self.modeRandom.within(50...6_000)))
-        let running = self.members.filter { $0.life != nil }
+        let running = self.members.filter { $0.incarnation != nil }
         guard let machine = running.randomElement(using: &self.modeRandom) else { return }
         try self.setSloppy(self.modeRandom.chance(1, in: 2), at: machine.index)
         self.mark(.modeSwitched)

@@ -25,7 +25,7 @@ struct Race {
         /// How often it renews its hold before it writes, as a long script does.
         var renewals = 0
         /// The life of its node in which it has read. It runs in that process, and ends with it.
-        var life: UInt64 = 0
+        var incarnation: UInt64 = 0
         var isOver = false
         /// Whether it was told for certain what became of its wish.
         var isTold = false
@@ -96,7 +96,9 @@ extension SimWorld {
             request = .put(
                 PutRequest(
                     id: id, name: race.name, seen: .overwrite, value: ByteBuffer(string: "\(runner)"), ifAbsent: true))
-        } else if race.runners[runner].context != nil, race.runners[runner].life != self.nodes[node].lives {
+        } else if race.runners[runner].context != nil,
+            race.runners[runner].incarnation != self.nodes[node].incarnationNumber
+        {
             return
         } else if race.runners[runner].renewals > 0 {
             self.races[number].runners[runner].renewals -= 1
@@ -134,7 +136,7 @@ extension SimWorld {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else { return }
             self.races[number].runners[runner].context = siblings.context
-            self.races[number].runners[runner].life = self.nodes[race.runners[runner].node].lives
+            self.races[number].runners[runner].incarnation = self.nodes[race.runners[runner].node].incarnationNumber
             if self.raceRandom.chance(1, in: 3) { self.races[number].runners[runner].renewals = 10 }
             return self.queue.schedule(
                 .race(number, runner: runner), after: .microseconds(self.raceRandom.within(1...50)))
@@ -184,6 +186,6 @@ extension SimWorld {
     }
 
     private var lockedByFew: UInt64 {
-        self.nodes.reduce(self.lockedByFewBefore) { $0 + ($1.life?.node.counters.lockedByFew ?? 0) }
+        self.nodes.reduce(self.lockedByFewBefore) { $0 + ($1.incarnation?.node.counters.lockedByFew ?? 0) }
     }
 }

@@ -12,7 +12,7 @@ extension SimWorld {
     /// N, once all nodes agree.
     var replicas: Int {
         guard self.plan.faults.contains(.replicas) else { return self.plan.replicas }
-        return self.witness?.life?.node.ringState.replicas ?? self.plan.replicas
+        return self.witness?.incarnation?.node.ringState.replicas ?? self.plan.replicas
     }
 
     private func drawReplicas() -> Int {
@@ -21,32 +21,34 @@ extension SimWorld {
 
     /// An operator wants another N in the place of what was wanted before; now and then two do at the same moment.
     func changeReplicas() {
-        self.wishes.removeAll { if case .replicas = $0 { true } else { false } }
+        self.operatorRequests.removeAll { if case .replicas = $0 { true } else { false } }
         for _ in 0..<(self.faultRandom.chance(1, in: 3) ? 2 : 1) {
-            self.wish(.replicas(self.drawReplicas()), after: .milliseconds(1))
+            self.submit(.replicas(self.drawReplicas()), after: .milliseconds(1))
         }
     }
 
     /// Asks for another N just when a node proposes something, so that the two proposals meet.
     func rivalProposal(_ step: RingStep, at index: Int) {
         guard self.plan.faults.contains(.replicas), self.injectsFaults else { return }
-        if step == .proposalsUnited, self.nodes[index].life?.node.ringState.nextReplicas != nil {
+        if step == .proposalsUnited, self.nodes[index].incarnation?.node.ringState.nextReplicas != nil {
             self.mark(.replicasUnited)
         }
         // Older nodes refuse a change of N, and a cluster that is still forming would wait for it in vain.
         let canChange = self.members.allSatisfy { $0.format >= .replicas }
         if step == .changeProposed, self.faultRandom.chance(1, in: 4), canChange {
-            self.wish(.replicas(self.drawReplicas()), after: .zero)
+            self.submit(.replicas(self.drawReplicas()), after: .zero)
         }
     }
 
     /// A node reads by another ring.
     func noteReplicas(at index: Int) throws(Violation) {
-        guard let life = self.nodes[index].life, life.node.ringState.replicas != nil else { return }
-        let (before, replicas) = (self.nodes[index].replicas ?? self.plan.replicas, life.node.quorum.replicas)
+        guard let incarnation = self.nodes[index].incarnation, incarnation.node.ringState.replicas != nil else {
+            return
+        }
+        let (before, replicas) = (self.nodes[index].replicas ?? self.plan.replicas, incarnation.node.quorum.replicas)
         if replicas != before { self.mark(replicas > before ? .replicasRaised : .replicasLowered) }
         self.nodes[index].replicas = replicas
-        let state = life.node.ringState
+        let state = incarnation.node.ringState
         guard state.nextReplicas == replicas, state.stage(of: self.nodes[index].id) == .synced else { return }
         for key in self.workload.names.indices where self.lostCopies(key) == 0 {
             try self.checkOverlap(of: key, at: index, replicas: replicas)
@@ -59,8 +61,8 @@ extension SimWorld {
         let name = self.workload.names[key]
         var records: [NaiveRecord] = []
         for owner in self.owners(of: name, at: index) {
-            let held = self.nodes[owner].disk.madeSafe(name)
-            records.append(try self.oracle.verify(held, of: name, where: "disk of node \(owner)"))
+            let stored = self.nodes[owner].disk.madeSafe(name)
+            records.append(try self.oracle.verify(stored, of: name, where: "disk of node \(owner)"))
         }
         for one in self.acknowledgedWrites(key) where self.meets(one) {
             let lacking = records.count { self.oracle.missing(from: $0, of: name, acknowledged: [one.write]) != nil }
@@ -98,8 +100,8 @@ extension SimWorld {
 
     /// Whether the handshake of a node is taken, as far as N goes.
     func isWelcome(_ from: Int, at to: Int) -> Bool {
-        guard let mine = self.nodes[to].life?.node.handshakeReplicas,
-            let yours = self.nodes[from].life?.node.handshakeReplicas
+        guard let mine = self.nodes[to].incarnation?.node.handshakeReplicas,
+            let yours = self.nodes[from].incarnation?.node.handshakeReplicas
         else { return false }
         return SettingsRefusal(address: self.nodes[to].address, mine: ("", 0, mine), yours: ("", 0, yours)) == nil
     }
@@ -109,8 +111,8 @@ extension SimWorld {
     /// Tells an owner that stays that another one has the same, without asking that one; false for any other message.
     func answersUncompared(_ message: PeerMessage, from: Int, to: Int) -> Bool {
         guard self.options.plantedBug == .stayUncompared, case .exchange(let tag, let step, let index, .root) = message,
-            let life = self.nodes[from].life, life.node.ringState.nextReplicas != nil,
-            life.node.ring.owners(of: PartitionID(index: Int(index))).contains(self.nodes[from].id)
+            let incarnation = self.nodes[from].incarnation, incarnation.node.ringState.nextReplicas != nil,
+            incarnation.node.ring.owners(of: PartitionID(index: Int(index))).contains(self.nodes[from].id)
         else { return false }
         var bytes = ByteBuffer()
         try? FrameEncoder.encode(PeerMessage.exchanged(tag: tag, step: step, .same), into: &bytes)
@@ -124,7 +126,8 @@ extension SimWorld {
     /// A put with the W of the smaller N in both rings.
     func weakened(_ request: ClientRequest, at index: Int) -> ClientRequest {
         guard self.options.plantedBug == .keepOldWrites, case .write(.put(var put)) = request, put.writes == .standard,
-            let state = self.nodes[index].life?.node.ringState, let old = state.replicas, state.nextReplicas ?? 0 > old
+            let state = self.nodes[index].incarnation?.node.ringState, let old = state.replicas,
+            state.nextReplicas ?? 0 > old
         else { return request }
         put.writes = .count(UInt8(self.plan.writes(at: old)))
         return .put(put)

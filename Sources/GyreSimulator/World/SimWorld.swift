@@ -95,7 +95,7 @@ final class SimWorld {
     /// Counts the answers to the reads that the end of a run demands: since the last round, and how many were refused.
     var finalReads = (pending: 0, refused: 0)
     /// What operators want and have not got yet.
-    var wishes: [OperatorWish] = []
+    var operatorRequests: [OperatorRequest] = []
     /// How often each point of a change of the ring was passed.
     var steps: [RingStep: UInt64] = [:]
     /// The points at which a node ended in this run.
@@ -193,39 +193,41 @@ final class SimWorld {
     func take(_ event: WorldEvent) throws(Violation) {
         if self.hangs(event) || self.postpones(event) { return }
         switch event {
-        case .tick(let node, let life):
-            guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
+        case .tick(let node, let incarnation):
+            guard self.nodes[node].incarnationNumber == incarnation, self.nodes[node].incarnation != nil else { return }
             self.queue.schedule(event, after: Self.tickInterval)
             try self.feed(node, .tick)
-            self.nodes[node].life?.redis?.service.onTick()
+            self.nodes[node].incarnation?.redis?.service.onTick()
         case .frame(let from, let to, let connection, let bytes):
             try self.onFrame(from: from, to: to, connection: connection, bytes)
-        case .connect(let from, let to, let life): try self.onConnect(from, to, life: life)
+        case .connect(let from, let to, let incarnation): try self.onConnect(from, to, incarnation: incarnation)
         case .disconnect(let node, let other, let connection):
-            guard self.nodes[node].life != nil, self.connections.number(at: node, to: other) == connection else {
+            guard self.nodes[node].incarnation != nil, self.connections.number(at: node, to: other) == connection else {
                 return
             }
             self.connections.close(at: node, to: other)
             try self.feed(node, .peerDown(self.nodes[other].id))
-        case .closed(let node, let other, let life): try self.onClosed(at: node, to: other, life: life)
-        case .diskRead(let node, let life, let request, let rest):
-            guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
+        case .closed(let node, let other, let incarnation):
+            try self.onClosed(at: node, to: other, incarnation: incarnation)
+        case .diskRead(let node, let incarnation, let request, let rest):
+            guard self.nodes[node].incarnationNumber == incarnation, self.nodes[node].incarnation != nil else { return }
             let reply = self.nodes[node].disk.read(request)
             self.trace?.onDisk(request, reply.outcome, at: node)
             guard rest > .zero else { return try self.feed(node, .storage(reply)) }
-            self.queue.schedule(.diskAnswer(node: node, life: life, reply), after: rest)
-        case .diskAnswer(let node, let life, let reply):
-            guard self.nodes[node].lives == life, self.nodes[node].life != nil else { return }
+            self.queue.schedule(.diskAnswer(node: node, incarnation: incarnation, reply), after: rest)
+        case .diskAnswer(let node, let incarnation, let reply):
+            guard self.nodes[node].incarnationNumber == incarnation, self.nodes[node].incarnation != nil else { return }
             try self.feed(node, .storage(reply))
-        case .diskWrite(let node, let life): try self.onDiskWrite(node, life: life)
-        case .diskSync(let node, let life): try self.onDiskSync(node, life: life)
+        case .diskWrite(let node, let incarnation): try self.onDiskWrite(node, incarnation: incarnation)
+        case .diskSync(let node, let incarnation): try self.onDiskSync(node, incarnation: incarnation)
         case .request(let operation, let attempt, let node): try self.onRequest(operation, attempt, node: node)
         case .response(let operation, let response): try self.onResponse(operation, response)
         case .clientWakes(let client): self.onClientWakes(client)
         case .clientTimeout(let operation, let attempt): try self.onClientTimeout(operation, attempt: attempt)
         case .fault(let fault): try self.onFault(fault)
         case .strike(let fault, let node): try self.strike(fault, at: node)
-        case .resume(let node, let life): if self.nodes[node].lives == life { try self.resume(node) }
+        case .resume(let node, let incarnation):
+            if self.nodes[node].incarnationNumber == incarnation { try self.resume(node) }
         case .cure(let node, let episode): if self.nodes[node].sicknessEpisode == episode { try self.cure(node) }
         case .pauseAgain(let node, let episode):
             if self.nodes[node].sicknessEpisode == episode { self.pauseAgain(node) }
@@ -233,14 +235,14 @@ final class SimWorld {
             guard number == self.partitionNumber else { return }
             self.links.mendAll()
         case .start(let node): try self.start(node)
-        case .operatorSpeaks(let wish): try self.onOperator(wish)
+        case .operatorSpeaks(let request): try self.onOperator(request)
         case .race(let race, let runner): try self.onRace(race, runner)
         case .redisClient: self.onRedisClient()
         case .strictClient(let client, let turn): self.strictClients?.onWake(client, turn: turn)
         case .backup(let body): try body()
         case .modeSwitch: try self.onModeSwitch()
-        case .redis(let node, let life, let body):
-            if self.nodes[node].lives == life, self.nodes[node].life != nil { try body() }
+        case .redis(let node, let incarnation, let body):
+            if self.nodes[node].incarnationNumber == incarnation, self.nodes[node].incarnation != nil { try body() }
         case .heal: self.isServing = false
         }
     }
@@ -250,33 +252,35 @@ final class SimWorld {
     /// Gives `input` to a running node and carries out what it wants.
     func feed(_ index: Int, _ input: NodeInput) throws(Violation) {
         let machine = self.nodes[index]
-        guard let life = machine.life else { return }
+        guard let incarnation = machine.incarnation else { return }
         let isTick = if case .tick = input { true } else { false }
         if !isTick { machine.steps += 1 }
         self.effects.removeAll(keepingCapacity: true)
-        life.node.step(input, at: machine.clocks(at: self.queue.now), random: &life.random, into: &self.effects)
+        incarnation.node.step(
+            input, at: machine.clocks(at: self.queue.now), random: &incarnation.random, into: &self.effects)
         // The check visits every operation in flight, of which a trial has too many to repeat it after each step.
-        if isTick || !self.plan.usesServerDefaults, let wrong = life.node.checkInvariants() {
+        if isTick || !self.plan.usesServerDefaults, let wrong = incarnation.node.checkInvariants() {
             throw Violation("INV 16", "on node \(index): \(wrong)")
         }
         try self.carryOut(self.effects, of: index)
-        if case .peerUp(let node, _) = input { machine.life?.redis?.service.onPeerUp(node) }
-        if case .peerDown(let node) = input { machine.life?.redis?.service.onPeerDown(node) }
+        if case .peerUp(let node, _) = input { machine.incarnation?.redis?.service.onPeerUp(node) }
+        if case .peerDown(let node) = input { machine.incarnation?.redis?.service.onPeerDown(node) }
     }
 
     /// Begins a life of a node from what its disk holds.
     func start(_ index: Int) throws(Violation) {
         let machine = self.nodes[index]
-        guard machine.life == nil, machine.role == .member, machine.sickness != .absence else { return }
+        guard machine.incarnation == nil, machine.role == .member, machine.sickness != .absence else { return }
         try self.checkCopy(of: machine)
         self.upgradeIfRefused(machine)
-        machine.lives += 1
+        machine.incarnationNumber += 1
         machine.startedAt = self.queue.now
         self.trace?.note("node \(index) starts")
-        self.hash.record(UInt64(index) << 32 | machine.lives)
+        self.hash.record(UInt64(index) << 32 | machine.incarnationNumber)
         var recovered = machine.disk.recovered
-        if self.plan.sendsEarly, machine.lives > 1, self.options.plantedBug == nil {
-            recovered.author = NodeID(rawValue: StableHash.xxh3(machine.lives, seed: machine.id.rawValue) | 1)
+        if self.plan.sendsEarly, machine.incarnationNumber > 1, self.options.plantedBug == nil {
+            recovered.author = NodeID(
+                rawValue: StableHash.xxh3(machine.incarnationNumber, seed: machine.id.rawValue) | 1)
             recovered.mayHaveForgotten = true
             recovered.isAuthorUnused = true
         }
@@ -306,27 +310,27 @@ final class SimWorld {
             options.membership.formsCluster = machine.isLate ? self.plan.isGentle && !machine.isHeld : !machine.isHeld
             let node = try Node(
                 options: options, me: record, seeds: seeds, known: known, recovered: recovered,
-                clusterID: machine.clusterID, authorSeed: machine.lives,
+                clusterID: machine.clusterID, authorSeed: machine.incarnationNumber,
                 now: machine.clocks(at: self.queue.now))
-            machine.life = SimNode.Life(
-                node: node, random: machine.randomRoot.split("life", index: machine.lives))
-            if self.plan.speaksRedis { machine.life?.redis = SimRedisHost(self, machine) }
+            machine.incarnation = SimNode.Incarnation(
+                node: node, random: machine.randomRoot.split("life", index: machine.incarnationNumber))
+            if self.plan.speaksRedis { machine.incarnation?.redis = SimRedisHost(self, machine) }
         } catch {
             throw Violation("start", "node \(index) rejected its own settings: \(error)")
         }
         self.effects.removeAll(keepingCapacity: true)
-        machine.life?.node.start(at: machine.clocks(at: self.queue.now), into: &self.effects)
+        machine.incarnation?.node.start(at: machine.clocks(at: self.queue.now), into: &self.effects)
         try self.carryOut(self.effects, of: index)
-        self.queue.schedule(.tick(node: index, life: machine.lives), after: Self.tickInterval)
+        self.queue.schedule(.tick(node: index, incarnation: machine.incarnationNumber), after: Self.tickInterval)
     }
 
     /// Ends the life of a node at once, and with `losingPower` forgets what its disk had not synced.
     func stop(_ index: Int, losingPower: Bool) throws(Violation) {
         let machine = self.nodes[index]
-        guard let life = machine.life else { return }
-        self.lockedByFewBefore += life.node.counters.lockedByFew
-        self.redis.bank.bypassedBefore += life.node.counters.transactionsBypassed
-        machine.life = nil
+        guard let incarnation = machine.incarnation else { return }
+        self.lockedByFewBefore += incarnation.node.counters.lockedByFew
+        self.redis.bank.bypassedBefore += incarnation.node.counters.transactionsBypassed
+        machine.incarnation = nil
         machine.deferredEvents = nil
         self.trace?.note("node \(index) \(losingPower ? "loses power" : "is killed")")
         let remains = machine.disk.stop(losingPower: losingPower)
@@ -340,7 +344,9 @@ final class SimWorld {
             self.marks[.killKeptStaged, default: 0] += 1
         }
         let disk = machine.disk
-        let lost = try self.oracle.onCrash(node: index, kept: kept, places: disk.engine.allPlaces) { disk.held($0) }
+        let lost = try self.oracle.onCrash(node: index, kept: kept, places: disk.engine.allPlaces) {
+            disk.storedBody($0)
+        }
         if lost > 0 { self.marks[.dotLost, default: 0] += UInt64(lost) }
         for other in self.nodes.indices where other != index {
             self.connections.close(at: index, to: other)
@@ -356,9 +362,9 @@ final class SimWorld {
 
     // MARK: - Disks
 
-    private func onDiskWrite(_ index: Int, life: UInt64) throws(Violation) {
+    private func onDiskWrite(_ index: Int, incarnation: UInt64) throws(Violation) {
         let machine = self.nodes[index]
-        guard machine.lives == life, machine.life != nil else { return }
+        guard machine.incarnationNumber == incarnation, machine.incarnation != nil else { return }
         machine.steps += 1
         var staged: [StorageReply] = []
         for (request, outcome, batch) in machine.disk.writeQueue() {
@@ -367,25 +373,25 @@ final class SimWorld {
             self.onWritten?(index, request, outcome)
             try self.checkHintWork(request, outcome, at: index)
             try self.checkRemoval(request, outcome, at: index)
-            try self.oracle.onStaged(request, outcome, node: index, life: life, batch: batch)
+            try self.oracle.onStaged(request, outcome, node: index, incarnation: incarnation, batch: batch)
             if self.plan.sendsEarly, case .updated = outcome {
                 staged.append(StorageReply(tag: request.tag, outcome: outcome))
             }
         }
-        self.queue.schedule(.diskSync(node: index, life: life), after: machine.drawSync())
+        self.queue.schedule(.diskSync(node: index, incarnation: incarnation), after: machine.drawSync())
         for reply in staged { try self.feed(index, .staged(reply)) }
         for reply in machine.disk.takeEarlyReplies() { try self.feed(index, .storage(reply)) }
     }
 
-    private func onDiskSync(_ index: Int, life: UInt64) throws(Violation) {
+    private func onDiskSync(_ index: Int, incarnation: UInt64) throws(Violation) {
         let machine = self.nodes[index]
-        guard machine.lives == life, machine.life != nil else { return }
+        guard machine.incarnationNumber == incarnation, machine.incarnation != nil else { return }
         machine.steps += 1
         let replies = machine.disk.sync()
         let disk = machine.disk
-        try self.oracle.onSynced(node: index) { disk.held($0) }
+        try self.oracle.onSynced(node: index) { disk.storedBody($0) }
         if machine.disk.isBusy {
-            self.queue.schedule(.diskWrite(node: index, life: life), after: machine.disk.drawWrite())
+            self.queue.schedule(.diskWrite(node: index, incarnation: incarnation), after: machine.disk.drawWrite())
         }
         for reply in replies { try self.feed(index, .storage(reply)) }
     }
@@ -410,7 +416,8 @@ final class SimWorld {
                     self.links.drawLatency().nanoseconds + self.links.delay(from: index, to: target).nanoseconds
                 let span = TimeSpan(nanoseconds: latency) * 2
                 self.queue.schedule(
-                    .connect(from: index, to: target, fromLife: self.nodes[index].lives), after: span)
+                    .connect(from: index, to: target, fromIncarnation: self.nodes[index].incarnationNumber), after: span
+                )
             case .notePlace(let old): self.nodes[index].notePlace(of: old)
             case .keepFormat(let format): try self.keepFormat(format, at: index)
             case .keepClusterID(let id, let peers): self.keepClusterID(id, peers: peers, at: index)
@@ -430,9 +437,10 @@ final class SimWorld {
             // What comes back may be old already: answers of one group of reads wait for the last of them.
             let (before, rest) = machine.disk.drawRead()
             self.queue.schedule(
-                .diskRead(node: index, life: machine.lives, request, rest: rest), after: before)
+                .diskRead(node: index, incarnation: machine.incarnationNumber, request, rest: rest), after: before)
         } else if machine.disk.enqueue(request) {
-            self.queue.schedule(.diskWrite(node: index, life: machine.lives), after: machine.disk.drawWrite())
+            self.queue.schedule(
+                .diskWrite(node: index, incarnation: machine.incarnationNumber), after: machine.disk.drawWrite())
         }
     }
 
@@ -454,13 +462,13 @@ final class SimWorld {
         case .refilled: self.mark(.diskRefilled)
         case .clock(_, _, let ahead): if ahead != nil { self.mark(.clockNamed) }
         case .health(let health): if health.fault != nil { self.mark(.healthFaultReported) }
-        case .changed(let change): self.nodes[index].life?.redis?.service.onChange(change)
+        case .changed(let change): self.nodes[index].incarnation?.redis?.service.onChange(change)
         case .stored(let name, let digest, let expiry):
-            self.nodes[index].life?.redis?.service.onStored(name, digest: digest, unindexedExpiry: expiry)
-        case .collecting(let marks): self.nodes[index].life?.redis?.service.onCollecting(marks)
-        case .expired(let names): self.nodes[index].life?.redis?.service.onExpired(names)
+            self.nodes[index].incarnation?.redis?.service.onStored(name, digest: digest, unindexedExpiry: expiry)
+        case .collecting(let marks): self.nodes[index].incarnation?.redis?.service.onCollecting(marks)
+        case .expired(let names): self.nodes[index].incarnation?.redis?.service.onExpired(names)
         case .published(let channel, let text):
-            self.nodes[index].life?.redis?.service.publishInRegion(text, on: channel)
+            self.nodes[index].incarnation?.redis?.service.publishInRegion(text, on: channel)
         case .region, .member, .normal, .left, .drained, .slow, .clocksDisagree, .diskFull, .strictRedis, .keptStrict,
             .linkChanged,
             .accessMode,

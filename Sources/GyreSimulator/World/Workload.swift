@@ -94,9 +94,9 @@ struct Workload: Sendable {
         }
         self.names = names
         self.clients = (0..<plan.clientCount).map { index in
-            var own = random.split("client", index: UInt64(index))
-            let id = own.next()
-            return SimClient(random: own, id: id, contexts: Array(repeating: [], count: names.count))
+            var clientRandom = random.split("client", index: UInt64(index))
+            let id = clientRandom.next()
+            return SimClient(random: clientRandom, id: id, contexts: Array(repeating: [], count: names.count))
         }
     }
 

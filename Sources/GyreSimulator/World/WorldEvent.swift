@@ -3,26 +3,26 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Everything that can be due in a world. `life` says which life of a node is meant; a later one does not get it.
+/// Everything that can be due in a world. `incarnation` says which life of a node is meant; a later one does not get it.
 enum WorldEvent {
     /// Time passes for a node.
-    case tick(node: Int, life: UInt64)
+    case tick(node: Int, incarnation: UInt64)
     /// A frame arrives over connection number `connection` of the pair.
     case frame(from: Int, to: Int, connection: UInt64, ByteBuffer)
     /// A handshake is over.
-    case connect(from: Int, to: Int, fromLife: UInt64)
+    case connect(from: Int, to: Int, fromIncarnation: UInt64)
     /// One end notices that a connection is gone.
     case disconnect(at: Int, from: Int, connection: UInt64)
     /// A node has closed its connection to another one.
-    case closed(at: Int, to: Int, life: UInt64)
+    case closed(at: Int, to: Int, incarnation: UInt64)
     /// A disk looks at what is asked, and its answer arrives after `rest`.
-    case diskRead(node: Int, life: UInt64, StorageRequest, rest: TimeSpan)
+    case diskRead(node: Int, incarnation: UInt64, StorageRequest, rest: TimeSpan)
     /// The answer to a read arrives.
-    case diskAnswer(node: Int, life: UInt64, StorageReply)
+    case diskAnswer(node: Int, incarnation: UInt64, StorageReply)
     /// The queue of a disk is written.
-    case diskWrite(node: Int, life: UInt64)
+    case diskWrite(node: Int, incarnation: UInt64)
     /// What a disk has written is synced.
-    case diskSync(node: Int, life: UInt64)
+    case diskSync(node: Int, incarnation: UInt64)
     /// A request arrives at a node.
     case request(operation: Int, attempt: Int, node: Int)
     /// An answer arrives at a client.
@@ -36,7 +36,7 @@ enum WorldEvent {
     /// A fault of this family strikes one node.
     case strike(FaultClass, node: Int)
     /// A paused node continues.
-    case resume(node: Int, life: UInt64)
+    case resume(node: Int, incarnation: UInt64)
     /// The sickness of a machine ends.
     case cure(node: Int, episode: UInt64)
     /// The next of a node's repeated pauses begins.
@@ -56,9 +56,9 @@ enum WorldEvent {
     /// An operator switches the mode of the Redis database.
     case modeSwitch
     /// The Redis layer of a node goes on.
-    case redis(node: Int, life: UInt64, () throws(Violation) -> Void)
+    case redis(node: Int, incarnation: UInt64, () throws(Violation) -> Void)
     /// An operator asks for something, again if need be.
-    case operatorSpeaks(OperatorWish)
+    case operatorSpeaks(OperatorRequest)
     /// The clients' phase ends.
     case heal
 }

@@ -17,7 +17,7 @@ struct LargeSentinelTests {
     private func connections(to node: Int, _ command: String) throws -> [SimConnection] {
         let connections = Self.hosts.map { host in
             let connection = self.cluster.begin(command, at: node)
-            connection.ownHost = host
+            connection.localHost = host
             return connection
         }
         try self.cluster.pass(.milliseconds(10))

@@ -44,7 +44,7 @@ struct SubscriptionDeliveryTests {
             ("SUBSCRIBE news", "PUBLISH news"), ("PSUBSCRIBE sport.*", "PUBLISH sport.chess"),
             ("SSUBSCRIBE orders", "SPUBLISH orders"),
         ] {
-            self.cluster.holdMessages(from: 2, to: 7, for: .milliseconds(80))
+            self.cluster.delayMessages(from: 2, to: 7, for: .milliseconds(80))
             let subscriber = try self.subscribe(subscription, at: 2)
             try self.cluster.expectDelivery(to: [subscriber]) { "\(publication) \($0)" }
             subscriber.close()
@@ -59,7 +59,7 @@ struct SubscriptionDeliveryTests {
     }
 
     private func checkSecondSubscriber() throws {
-        self.cluster.holdMessages(from: 4, to: 9, for: .milliseconds(80))
+        self.cluster.delayMessages(from: 4, to: 9, for: .milliseconds(80))
         let first = self.cluster.begin("SUBSCRIBE both", at: 4)
         try self.cluster.pass(.milliseconds(10))
         #expect(first.take() == "")
@@ -67,19 +67,19 @@ struct SubscriptionDeliveryTests {
         try self.cluster.expectDelivery(to: [first, second]) { "PUBLISH both \($0)" }
 
         // The peers know the channel by now, so a third subscriber does not wait for them.
-        self.cluster.holdMessages(from: 4, to: 9, for: .milliseconds(20))
+        self.cluster.delayMessages(from: 4, to: 9, for: .milliseconds(20))
         let third = try self.subscribe("SUBSCRIBE both", at: 4, within: .milliseconds(1))
         try self.cluster.expectDelivery(to: [first, second, third]) { "PUBLISH both \($0)" }
     }
 
     /// The acknowledgment of an earlier subscription must not confirm a later one.
     private func checkSubscriberThatReplacesAnother() throws {
-        self.cluster.holdMessages(from: 9, to: 5, for: .milliseconds(20))
+        self.cluster.delayMessages(from: 9, to: 5, for: .milliseconds(20))
         let first = self.cluster.begin("SUBSCRIBE again", at: 5)
         try self.cluster.pass(.milliseconds(5))
         first.close()
         try self.cluster.pass(.milliseconds(5))
-        self.cluster.holdMessages(from: 5, to: 9, for: .milliseconds(80))
+        self.cluster.delayMessages(from: 5, to: 9, for: .milliseconds(80))
         let second = try self.subscribe("SUBSCRIBE again", at: 5)
         try self.cluster.expectDelivery(to: [second]) { "PUBLISH again \($0)" }
     }
@@ -116,7 +116,7 @@ struct SubscriptionDeliveryTests {
         let subscribers = try [1, 5].map { try self.subscribe("SUBSCRIBE news", at: $0) }
         try self.cluster.kill(8)
         try self.cluster.start(8)
-        for node in [1, 5] { self.cluster.holdMessages(from: node, to: 8, for: .milliseconds(40)) }
+        for node in [1, 5] { self.cluster.delayMessages(from: node, to: 8, for: .milliseconds(40)) }
         try self.cluster.awaitLinks(of: 8)
         try self.cluster.expectDelivery(to: subscribers) { "PUBLISH news \($0)" }
         try self.cluster.expectDelivery(to: subscribers) { "PUBLISH news \($0)" }
@@ -141,7 +141,7 @@ struct SubscriptionDeliveryTests {
         self.cluster.dropMessages(from: 2, to: 3, true)
         let subscriber = try self.subscribe("SUBSCRIBE unlinked", at: 2)
         self.cluster.dropMessages(from: 2, to: 3, false)
-        self.cluster.holdMessages(from: 2, to: 3, for: .milliseconds(300))
+        self.cluster.delayMessages(from: 2, to: 3, for: .milliseconds(300))
         try self.cluster.awaitLinks(of: 2)
         try self.cluster.expectDelivery(from: [3], to: [subscriber]) { "PUBLISH unlinked \($0)" }
     }

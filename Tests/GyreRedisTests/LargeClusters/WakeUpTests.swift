@@ -60,7 +60,7 @@ struct WakeUpTests {
         #expect(try self.reply(to: impatient) == "*-1")
         // The owner wakes this client's node before it learns that the client has left.
         for owner in self.cluster.owners(of: try name("left")) {
-            self.cluster.holdMessages(from: 2, to: owner, for: .milliseconds(30))
+            self.cluster.delayMessages(from: 2, to: owner, for: .milliseconds(30))
         }
         disconnected.close()
         try self.cluster.run("RPUSH left b", at: 6)

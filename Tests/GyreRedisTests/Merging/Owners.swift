@@ -183,7 +183,7 @@ struct Owners {
             expiry: put.timeToLiveMilliseconds.map { WallTime(milliseconds: self.now.milliseconds + $0) },
             metadata: put.metadata, value: put.value)
         let held =
-            RecordRules.merge(.absent, before.encoded, name: self.key, heals: false).write.map(HeldRecord.held)
+            RecordRules.merge(.absent, before.encoded, name: self.key, heals: false).write.map(StoredRecord.present)
             ?? .absent
         let update = Update.put(
             version, seen: put.seen, ifAbsent: false, now: self.now, isDated: put.time != nil,

@@ -35,7 +35,9 @@ private final class UnevenCluster {
 
     /// Sends a pipeline, whose messages to the owners of the slow keys are held back for `delay`.
     func send(_ commands: [String]) {
-        for owner in self.slowOwners { self.cluster.holdMessages(from: self.fastOwners[0], to: owner, for: Self.delay) }
+        for owner in self.slowOwners {
+            self.cluster.delayMessages(from: self.fastOwners[0], to: owner, for: Self.delay)
+        }
         self.producer.send(commands)
     }
 

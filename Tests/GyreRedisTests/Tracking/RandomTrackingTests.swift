@@ -94,7 +94,7 @@ struct RandomTrackingTests {
                 self.deadNode = node
             case 1..<4: self.cluster.dropMessages(from: sender, to: receiver, true)
             default:
-                self.cluster.holdMessages(from: sender, to: receiver, for: .milliseconds(Int64(self.pick(5..<300))))
+                self.cluster.delayMessages(from: sender, to: receiver, for: .milliseconds(Int64(self.pick(5..<300))))
             }
         }
 

@@ -41,7 +41,7 @@ struct TrackingClusterTests {
         let fixture = try Fixture()
         let cluster = fixture.cluster
         let client = try cluster.track(at: fixture.owners[0])
-        cluster.holdMessages(from: fixture.owners[2], to: fixture.owners[0], for: .milliseconds(150))
+        cluster.delayMessages(from: fixture.owners[2], to: fixture.owners[0], for: .milliseconds(150))
         try cluster.ask(client, ["SET k new"])
         #expect(try cluster.ask(client, ["GET k"]) == "$3 new")
         #expect(try cluster.messages(on: client, after: 500) == "")
@@ -57,7 +57,7 @@ struct TrackingClusterTests {
         try cluster.write("SET k old")
         let client = try cluster.track(mode, at: fixture.others[0])
         try cluster.ask(client, ["GET k"])
-        for owner in fixture.owners[..<2] { cluster.holdMessages(from: writer, to: owner, for: .milliseconds(400)) }
+        for owner in fixture.owners[..<2] { cluster.delayMessages(from: writer, to: owner, for: .milliseconds(400)) }
         _ = cluster.begin("SET k new", at: writer)
         #expect(try cluster.messages(on: client, after: 200) == invalidation("k"))
         #expect(try cluster.ask(client, ["GET k"]) == "$3 old")
@@ -77,7 +77,7 @@ struct TrackingClusterTests {
         let slowOwners = cluster.owners(of: try name(slow))
         for first in slowOwners {
             for second in slowOwners where second != first {
-                cluster.holdMessages(from: first, to: second, for: .milliseconds(600))
+                cluster.delayMessages(from: first, to: second, for: .milliseconds(600))
             }
         }
         client.send(["GET \(slow)", "GET k"] + (thenBlocks ? ["BLPOP jobs 0"] : []))

@@ -9,7 +9,7 @@ import NIOCore
 enum BloomReport {
     static func run(directory: String, keys: Int) throws {
         for (label, choice) in [
-            ("gyre", FilterChoice.own(bitsPerKey: 10)), ("leveldb", .builtIn(bitsPerKey: 10)), ("off", .off),
+            ("gyre", FilterChoice.custom(bitsPerKey: 10)), ("leveldb", .builtIn(bitsPerKey: 10)), ("off", .off),
         ] {
             var options = LevelDBOptions()
             options.durability = .none
@@ -23,7 +23,7 @@ enum BloomReport {
             var scratch = ByteBuffer()
             let questions = 200_000
             for number in 0..<questions {
-                _ = try engine.held(
+                _ = try engine.storedRecord(
                     RecordPlace(try Objects.name(UInt64(number), bucket: "absent")), scratch: &scratch)
             }
             let elapsed = Objects.seconds - start

@@ -22,7 +22,7 @@ struct StoppedStore {
 
     /// The values that the record holds; nil when nothing that a node would serve is stored.
     func values(of name: ObjectName) -> [String]? {
-        guard let bytes = try? self.bytes(of: name), case .held(let record) = RecordFormat.read(bytes, name: name)
+        guard let bytes = try? self.bytes(of: name), case .present(let record) = RecordFormat.read(bytes, name: name)
         else {
             return nil
         }
@@ -79,6 +79,6 @@ struct StoppedStore {
 
     /// Whether the record is one that a node would serve.
     func isWhole(_ name: ObjectName) throws -> Bool {
-        if case .held = RecordFormat.read(try self.bytes(of: name), name: name) { true } else { false }
+        if case .present = RecordFormat.read(try self.bytes(of: name), name: name) { true } else { false }
     }
 }

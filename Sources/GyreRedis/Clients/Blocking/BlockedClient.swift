@@ -305,7 +305,7 @@ extension Client {
         let access = KeyAccess(!command.flags.contains(.write) ? .read : names.isOneKey ? .queued : .update, names)
         guard let pending = self.admit(access, .other, bytes: arguments.keptBytes, values: 0) else { return }
         pending.isBlocking = true
-        self.isHeldUp = true
+        self.isPaused = true
         let call = self.call(command, arguments)
         self.schedule(
             pending,
@@ -313,7 +313,7 @@ extension Client {
                 // The writes before it have outlived the client. Nobody would get what it takes.
                 guard self.isConnected else { return done(.null) }
                 let blocked = BlockedClient(call, names, read: read, seconds: seconds, self.service) { reply in
-                    (self.blocked, self.isHeldUp) = (nil, false)
+                    (self.blocked, self.isPaused) = (nil, false)
                     if reply == nil {
                         pending.isSilent = true
                         self.connection?.endAfterReplies()

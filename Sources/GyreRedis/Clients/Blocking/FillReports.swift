@@ -13,7 +13,7 @@ final class FillReports {
         let deadline: Instant
     }
 
-    private static let patience = TimeSpan.milliseconds(100)
+    private static let timeout = TimeSpan.milliseconds(100)
     /// The most reports that wait for an acknowledgement. Further ones go to all owners at once.
     private static let unacknowledgedMax = 4_096
     /// The most reports that are kept for the failure of their owner.
@@ -36,7 +36,7 @@ final class FillReports {
             self.service.send(.filled(name, serial: 0), to: host.nodeID)
         } else if let owner = owners.first(where: host.isPrompt), self.unacknowledged.count < Self.unacknowledgedMax {
             self.serial += 1
-            let deadline = host.instant.advanced(by: Self.patience)
+            let deadline = host.instant.advanced(by: Self.timeout)
             let report = Report(name: name.copied, owner: owner, deadline: deadline)
             self.unacknowledged[self.serial] = report
             if self.recent.count == Self.recentMax { self.recent.removeFirst() }
