@@ -44,14 +44,15 @@ extension Node {
             self.locks[index].strict?.ballot = ballot
             self.locks[index].strict?.readAt = self.now.wall
             // The local lease is renewed while the other owners are asked.
-            if self.locks[index].readers.first == self.me { self.leaseBallots(upTo: ballot) }
+            if self.locks[index].replicas.readers.first == self.me { self.leaseBallots(upTo: ballot) }
         }
         let tag = self.locks.tag(index)
         let depth: PromiseRequest.Depth =
             whole ? self.locks[index].wish.after.map { .tail(after: $0) } ?? .record : .digest
         let request = PromiseRequest(
             tag: tag, name: self.locks[index].name, ballot: ballot,
-            grant: grant ?? .held(self.locks[index].transaction?.id.number ?? tag), depth: depth, isFirm: strict.isFirm)
+            grant: grant ?? .held(self.locks[index].purpose.transaction?.id.number ?? tag), depth: depth,
+            isFirm: strict.isFirm)
         guard node != self.me else { return self.onPromise(from: node, request) }
         self.time(.read, tag, of: request.name, at: node)
         self.send(node, .lock(.promise(request)))
@@ -61,7 +62,7 @@ extension Node {
     mutating func onOutbid(_ tag: UInt64) {
         guard let index = self.locks.index(of: tag), self.locks[index].isAwaitingOwners else { return }
         guard self.now.instant < self.locks[index].deadline else { return self.failLock(index) }
-        guard self.locks[index].transaction != nil else { return self.chooseOthers(index, than: nil) }
+        guard self.locks[index].purpose.transaction != nil else { return self.chooseOthers(index, than: nil) }
         self.locks[index].strict?.restart()
         self.readAgain(index)
     }
@@ -98,12 +99,12 @@ extension Node {
         }
         var record = record
         var needsBallot = stale.contains { Siblings.ballot(of: strict.cluster, in: $0.held) != stored }
-        if case .verify(let copy) = self.locks[index].chore, stored < Siblings.ballot(of: strict.cluster, in: copy) {
+        if case .verify(let copy) = self.locks[index].purpose, stored < Siblings.ballot(of: strict.cluster, in: copy) {
             // A ballot cannot be stored without a record, so the copy takes effect if the owners have none.
             if record.readableBytes == 0, !Siblings.isTail(copy) { record = copy }
             needsBallot = true
         }
-        if !needsBallot, !self.locks[index].defersValidation {
+        if !needsBallot, !self.locks[index].purpose.defersValidation {
             self.ballots.failedSets.remove(self.locks[index].name, upTo: stored)
         }
         let isOpen = self.findsOpenPromise(index, above: stored, in: record)
@@ -121,7 +122,11 @@ extension Node {
             return true
         }
         // A `SET` replaces whatever the owners have, and its ballot drops what it does not cover.
-        if self.locks[index].put?.isPlainSet ?? false, siblings.dependsOnly(on: strict.cluster) { return true }
+        if case .write(let put) = self.locks[index].purpose, WriteRequest.put(put).isPlainSet,
+            siblings.dependsOnly(on: strict.cluster)
+        {
+            return true
+        }
         if needsBallot { siblings.propose(ballot, of: strict.cluster) }
         self.confirm(index, siblings, isProposal: needsBallot, stale: stale)
         return false
@@ -143,7 +148,7 @@ extension Node {
         if isProposal, self.locks[index].strict?.isFirm == false {
             self.locks[index].strict?.isFirm = true
             // Both ways take a new tag, so that an earlier answer cannot count as a firm promise.
-            guard self.locks[index].transaction != nil else { return self.chooseOthers(index, than: nil) }
+            guard self.locks[index].purpose.transaction != nil else { return self.chooseOthers(index, than: nil) }
             return self.readAgain(index)
         }
         self.counters.strictConfirmations += 1
@@ -154,11 +159,10 @@ extension Node {
         let dots = siblings.versions.map(\.dot)
         var keepsVersions =
             isProposal && stale.allSatisfy { ((try? Siblings(encoded: $0.held))?.versions ?? []).map(\.dot) == dots }
-        if case .verify = self.locks[index].chore { keepsVersions = false }
+        if case .verify = self.locks[index].purpose { keepsVersions = false }
         let role: RecordRole = keepsVersions ? .reaffirmation : .confirmation
-        for (place, node) in self.locks[index].readers.enumerated()
-        where self.locks[index].answers[place]?.isReading ?? false {
-            self.locks[index].answers[place] = nil
+        for node in self.locks[index].replicas.readers where self.locks[index].replicas.hasRead(node) {
+            self.locks[index].replicas.setAnswer(nil, of: node)
             // A read must not fail because a disk is nearly full.
             if node != self.me {
                 self.send(node, .replicate(tag: tag, name: name, record: record, need: .removal, role: role))
@@ -178,10 +182,10 @@ extension Node {
 
     /// Reads all owners again. A transaction may have changed its promise, so its read gets a new tag.
     private mutating func readAgain(_ index: Int) {
-        guard let transaction = self.locks[index].transaction else { return self.readLocked(index) }
+        guard let transaction = self.locks[index].purpose.transaction else { return self.readLocked(index) }
         var operation = self.locks.remove(index)
-        operation.readers.removeAll { transaction.holder($0) == nil }
-        guard transaction.phase == .locked, !operation.readers.isEmpty else {
+        operation.replicas.removeReaders { transaction.holder($0) == nil }
+        guard transaction.phase == .locked, !operation.replicas.readers.isEmpty else {
             return self.answer(operation.target, .failed(.conflict))
         }
         self.readLocked(self.locks.place(operation))
@@ -191,8 +195,7 @@ extension Node {
     private mutating func copyToOtherOwners(_ index: Int, _ record: ByteBuffer) {
         let name = self.locks[index].name
         for owner in self.allOwners(of: name.token) {
-            let place = self.locks[index].readers.firstIndex(of: owner)
-            if let place, self.locks[index].answers[place]?.isReading ?? false { continue }
+            if self.locks[index].replicas.hasRead(owner) { continue }
             if owner != self.me, CatchUps.replacesHint(for: record) {
                 self.handoff.scheduleCatchUp(of: name, for: owner, &self)
             } else if self.isReachable(owner), !self.peers.quiet.contains(owner) {

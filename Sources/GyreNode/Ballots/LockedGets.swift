@@ -14,9 +14,9 @@ struct SharedGet {
 
 extension Node {
     /// Answers a get of a strict key under the lock, because its owners differ or are changing, or because an expiry is
-    /// in doubt. `shown` has the digests that the owners have shown.
+    /// in doubt. `digests` are those that the owners have reported.
     mutating func getUnderLock(
-        _ get: GetRequest, _ target: ReplyTarget, deadline: Instant, shown: [(node: NodeID, digest: UInt64)] = [],
+        _ get: GetRequest, _ target: ReplyTarget, deadline: Instant, digests: [ReplicaDigest] = [],
         isFirm: Bool = true
     ) {
         self.counters.strictLockedReads += 1
@@ -29,19 +29,19 @@ extension Node {
         let id = self.nextOwnRequest()
         self.ballots.sharedGets[get.name] = SharedGet(id: id, request: get)
         self.beginLock(
-            id, get, put: nil, chore: .get, target, timeout: deadline.since(self.now.instant), isFirm: isFirm)
-        if let index = self.locks.tags[id].flatMap({ self.locks.index(of: $0) }) { self.locks[index].shown = shown }
+            id, get, for: .strictGet(digests: digests), target, timeout: deadline.since(self.now.instant),
+            isFirm: isFirm)
     }
 
     /// Sends the record to the owners that lack it. One that was not among the lock's owners would otherwise make every
     /// later get take the lock.
-    mutating func repairAfterGet(_ index: Int) {
+    mutating func repairAfterGet(_ index: Int, digests: [ReplicaDigest]) {
         let digest = RecordDigest(of: self.locks[index].read.record, name: self.locks[index].name).rawValue
-        for (node, shown) in self.locks[index].shown
-        where shown != digest && !self.locks[index].readers.contains(node)
+        for reported in digests
+        where reported.digest != digest && !self.locks[index].replicas.readers.contains(reported.node)
             && self.locks[index].read.record.readableBytes > 0
         {
-            self.locks[index].stale.append(node)
+            self.locks[index].stale.append(reported.node)
         }
         self.counters.readRepairs += UInt64(self.locks[index].stale.count)
         self.repairStale(index)

@@ -95,13 +95,12 @@ extension Node {
 extension LockOperation {
     /// Whether its read has to close an open promise, because no write under its ballot is expected to follow.
     func closesPromises(over record: ByteBuffer, at now: WallTime) -> Bool {
-        switch self.chore {
-        case .get: return self.wish.reportsExpiry(in: record, at: now)
+        switch self.purpose {
+        case .strictGet: return self.wish.reportsExpiry(in: record, at: now)
         case .closePromises: return true
-        case .clear, .settle, .verify: return false
-        case nil:
-            guard let put = self.put?.asPut else { return !self.expectsWrite }
-            return record.readableBytes == 0 ? put.metadata.isEnding : put.ifAbsent
+        case .clear, .mergeSiblings, .verify: return false
+        case .readModifyWrite(let expectsWrite), .transactionRead(_, _, let expectsWrite): return !expectsWrite
+        case .write(let put): return record.readableBytes == 0 ? put.metadata.isEnding : put.ifAbsent
         }
     }
 }

@@ -83,7 +83,7 @@ extension Node {
     /// Locks the key of a write that came without a lock, and then does the write.
     mutating func writeUnderLock(_ write: WriteRequest, _ target: ReplyTarget, deadline: Instant) {
         self.beginLock(
-            write.id, GetRequest(name: write.name, headOnly: true), put: .put(write.asPut), target,
+            write.id, GetRequest(name: write.name, headOnly: true), for: .write(write.asPut), target,
             timeout: deadline.since(self.now.instant))
     }
 

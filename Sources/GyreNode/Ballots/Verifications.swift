@@ -68,7 +68,7 @@ extension Node {
             self.counters.strictVerifications += 1
             self.ballots.verifications.running[tag] = merge
             let id = self.nextOwnRequest()
-            self.begin(.verify(merge.record), id, merge.name, .verification(tag), timeout: Self.waitMost)
+            self.beginBackgroundLock(.verify(merge.record), id, merge.name, .verification(tag), timeout: Self.waitMost)
         }
     }
 

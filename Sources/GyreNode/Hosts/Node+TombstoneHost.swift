@@ -85,7 +85,7 @@ extension Node: TombstoneHost {
             self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me
         else { return false }
         let id = RequestID(client: entry.digest.rawValue, sequence: self.transactions.nextTag())
-        self.begin(.settle(entry.digest), id, entry.name, .nobody, timeout: Self.waitMost)
+        self.beginBackgroundLock(.mergeSiblings(entry.digest), id, entry.name, .nobody, timeout: Self.waitMost)
         return true
     }
 

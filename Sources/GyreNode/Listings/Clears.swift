@@ -243,7 +243,7 @@ extension Node {
                 self.onRequest(
                     .put(delete.prepared(after: heads, readAt: self.now.wall, now: self.now.wall, birth: .zero)),
                     target, timeout: left)
-            case .locked(let moment): self.begin(.clear(moment), id, victim.name, target, timeout: left)
+            case .locked(let moment): self.beginBackgroundLock(.clear(moment), id, victim.name, target, timeout: left)
             }
         }
     }

@@ -23,7 +23,7 @@ extension Node {
 extension LockOperation {
     fileprivate func checkInvariants() throws(InvariantViolation) {
         try require(
-            self.transaction == nil || self.owners.isEmpty, "a read within a transaction has grants of its own")
+            self.purpose.transaction == nil || self.owners.isEmpty, "a read within a transaction has grants of its own")
         switch self.phase {
         case .looking:
             try require(self.granted == 0, "a lock keeps a grant while it looks for other owners")
@@ -31,7 +31,7 @@ extension LockOperation {
             try require(self.granted < self.owners.count, "a lock waits for a grant although it has all of them")
         case .reading:
             try require(self.granted == self.owners.count, "a key is read before all chosen owners have locked it")
-            try requireTotal("answers to a locked read", self.answers.count, recounted: self.readers.count)
+            try self.replicas.checkInvariants()
         case .locked, .writing:
             try require(self.granted == self.owners.count, "a lock is held without the grants of all chosen owners")
         }

@@ -78,13 +78,22 @@ struct LockOperation {
         case writing
     }
 
+    /// How the owners are asked.
+    enum Path {
+        /// No owners have been chosen yet. Only the first choice can take the quick path.
+        case undecided
+        /// The owners are this node and one other, which returns its digest together with its grant.
+        case quick
+        /// The owners grant the lock one after another, and are then read.
+        case ordered
+    }
+
     /// The request that wants it: its name for whoever writes or releases.
     let id: RequestID
     let name: ObjectName
     /// Who is told what is there, and then what became of the write.
     var target: ReplyTarget
-    /// The put that is done where nothing is there; nil for a read whose client goes on by itself.
-    let put: WriteRequest?
+    let purpose: LockPurpose
     var wish: ReadOptions
     /// Whether it stands in line where somebody else was first.
     let waits: Bool
@@ -104,16 +113,11 @@ struct LockOperation {
     var generation: UInt64 = 0
     /// Whether they are fewer than would suffice, since all others are taken for dead.
     var isLockedByFew = false
-    /// Whether they are this node and one that is read with its grant, in that order; nil before the first choice.
-    var isQuick: Bool?
+    var path = Path.undecided
+    /// The replicas that are read, and their answers.
+    var replicas = LockedRead()
     /// How many of them lock it so far.
     var granted = 0
-    /// Who is read: these, and all other owners that can be reached.
-    var readers: [NodeID] = []
-    /// The fallbacks among the readers, each with the owner whose hint it is asked for.
-    var standIns: [(node: NodeID, owner: NodeID)] = []
-    /// What they have, by their place in `readers`; nil while one has not said it.
-    var answers: [FetchOutcome?] = []
     /// When the value that was read was written; nil where nothing was there.
     var latest: HybridTime?
     /// What was read, and when.
@@ -134,18 +138,8 @@ struct LockOperation {
     let trace: TraceContext?
     /// Further callers that sent the same request meanwhile.
     var followers: [ReplyTarget] = []
-    /// The transaction whose locks it reads under, if it takes none itself.
-    var transaction: Coordination?
-    /// Whether it reads one holder of that transaction, and the others compare their records at the commit.
-    var defersValidation = false
-    /// See `GetRequest.expectsWrite`.
-    var expectsWrite = false
-    /// What the node itself has locked the object for.
-    var chore: Chore?
     /// Owners that lack something of what was read.
     var stale: [NodeID] = []
-    /// The digests that owners have shown to the get for which the lock was taken.
-    var shown: [(node: NodeID, digest: UInt64)] = []
     /// Nil unless the key is strict.
     var strict: StrictLock?
 }
@@ -172,10 +166,10 @@ extension LockOperation {
 
     /// Whether its purpose allows it to read only this node and one other owner.
     var allowsFastPath: Bool {
-        switch self.chore {
-        case nil, .get, .closePromises: true
+        switch self.purpose {
+        case .readModifyWrite, .write, .transactionRead, .strictGet, .closePromises: true
         case .clear: self.strict != nil
-        case .settle, .verify: false
+        case .mergeSiblings, .verify: false
         }
     }
 
@@ -191,7 +185,7 @@ extension LockOperation {
     var hasYetToRead: Bool {
         switch self.phase {
         case .looking: true
-        case .asking: self.isQuick != true
+        case .asking: self.path != .quick
         case .reading, .locked, .writing: false
         }
     }
@@ -200,7 +194,7 @@ extension LockOperation {
     var announcesWrite: Bool {
         switch self.target {
         case .clear, .setQueue: false
-        case .client, .peer, .lock, .region, .survey, .verification, .nobody: self.chore == nil
+        case .client, .peer, .lock, .region, .survey, .verification, .nobody: self.purpose.writesForClient
         }
     }
 
@@ -243,68 +237,10 @@ extension LockOperation {
         }
     }
 
+    /// The failure to report if the answers so far fall short of R or PR.
+    var shortage: Failure? { self.replicas.shortage(of: self.needs) }
+
     private var ownerTimeout: TimeSpan {
         TimeSpan(nanoseconds: Self.firstOwnerTimeout.nanoseconds << Int64(min(self.rounds, 4)))
-    }
-
-    /// All that the owners have said as one record, empty for nothing; nil where what they differ in cannot be read.
-    var merged: (record: ByteBuffer, doDiffer: Bool)? {
-        var (all, doDiffer) = (ByteBuffer?.none, false)
-        for case .record(let record) in self.answers where record != all {
-            guard let known = all else {
-                all = record
-                continue
-            }
-            guard var one = try? Siblings(encoded: known), let other = try? Siblings(encoded: record) else {
-                return nil
-            }
-            one.merge(other)
-            (all, doDiffer) = (one.encoded, true)
-        }
-        return (all ?? ByteBuffer(), doDiffer)
-    }
-
-    /// The owners that have shown something else than `record`, with what they have; empty for nothing.
-    func differing(from record: ByteBuffer) -> [(node: NodeID, held: ByteBuffer)] {
-        zip(self.readers, self.answers).compactMap { node, answer in
-            guard self.owner(replacedBy: node) == nil else { return nil }
-            // A digest that is still here is that of the first answer.
-            let shown = if case .digest = answer { self.answers[0] } else { answer }
-            switch shown {
-            case .record(let held): return held == record ? nil : (node, held)
-            case .absent: return record.readableBytes == 0 ? nil : (node, ByteBuffer())
-            default: return nil
-            }
-        }
-    }
-
-    /// The owner that `node` stands in for; nil for an owner.
-    func owner(replacedBy node: NodeID) -> NodeID? { self.standIns.first { $0.node == node }?.owner }
-
-    /// What is missing of R or PR, by the answers so far; nil for nothing.
-    var shortage: Failure? {
-        var (all, primaries) = (0, 0)
-        for (node, answer) in zip(self.readers, self.answers) where answer?.isReading ?? false {
-            all += 1
-            if self.owner(replacedBy: node) == nil { primaries += 1 }
-        }
-        if all < self.needs.all { return .unavailable(needed: UInt8(self.needs.all), got: UInt8(all)) }
-        return primaries < self.needs.primaries
-            ? .unavailable(needed: UInt8(self.needs.primaries), got: UInt8(primaries)) : nil
-    }
-
-    /// The first of those that lock the object whose answer is still missing.
-    var silentOwner: NodeID? {
-        zip(self.readers, self.answers).first { $1 == nil && self.owners.contains($0) }?.0
-    }
-}
-
-extension FetchOutcome {
-    /// Whether it says what the replica has.
-    var isReading: Bool {
-        switch self {
-        case .record, .digest, .absent: true
-        case .corrupt, .overloaded: false
-        }
     }
 }

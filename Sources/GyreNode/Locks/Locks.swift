@@ -25,17 +25,18 @@ extension Node {
             if !self.transactions.requests.isEmpty, let own = self.transactions.requests[id] {
                 self.read(get, in: own, target)
             } else {
-                self.beginLock(id, get, put: nil, target, timeout: timeout)
+                self.beginLock(id, get, for: .readModifyWrite(expectsWrite: get.expectsWrite), target, timeout: timeout)
             }
         case .write(let write):
             if !self.locks.tags.isEmpty, let tag = self.locks.tags[write.id], let index = self.locks.index(of: tag),
-                self.locks[index].put == nil
+                !self.locks[index].purpose.isWrite
             {
                 self.writeLocked(index, write, target)
                 return true
             }
             guard case .put(let put) = write, put.ifAbsent || put.ifUnchanged else { return false }
-            self.beginLock(put.id, GetRequest(name: put.name, headOnly: true), put: write, target, timeout: timeout)
+            self.beginLock(
+                put.id, GetRequest(name: put.name, headOnly: true), for: .write(put), target, timeout: timeout)
         case .list, .admin: return false
         }
         return true
@@ -43,11 +44,11 @@ extension Node {
 
     /// Locks the object of `get` for a request, and then answers with what is there, or does the `put` if nothing is.
     mutating func beginLock(
-        _ id: RequestID, _ get: GetRequest, put: WriteRequest?, chore: Chore? = nil, _ target: ReplyTarget,
+        _ id: RequestID, _ get: GetRequest, for purpose: LockPurpose, _ target: ReplyTarget,
         timeout: TimeSpan, isFirm: Bool = true
     ) {
         if let tag = self.locks.tags[id], let index = self.locks.index(of: tag) {
-            guard put != nil, self.locks[index].followers.count < 16 else {
+            guard purpose.isWrite, self.locks[index].followers.count < 16 else {
                 return self.answer(target, .failed(.overloaded))
             }
             return self.locks[index].followers.append(target)
@@ -55,15 +56,13 @@ extension Node {
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), Self.waitMost))
         let index = self.locks.place(
             LockOperation(
-                id: id, name: get.name, target: target, put: put,
+                id: id, name: get.name, target: target, purpose: purpose,
                 wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: get.waitsForLock,
                 reads: get.reads, primaryReads: get.primaryReads,
                 began: self.now.instant,
                 deadline: deadline,
                 trace: self.traces.incoming))
-        self.locks[index].chore = chore
-        self.locks[index].expectsWrite = get.expectsWrite
-        if case .get = chore { self.locks[index].wish = self.readOptions(for: get) }
+        if case .strictGet = purpose { self.locks[index].wish = self.readOptions(for: get) }
         self.locks[index].strict = self.strictLock(in: get.name.bucket, isFirm: isFirm)
         self.chooseOwners(index)
     }
@@ -98,7 +97,8 @@ extension Node {
         if isStrict { self.moveSilentOwnersLast(in: &readers, for: index) }
         // Only the owners that lock a strict key are read, so they must be at least R.
         let least = isStrict ? overlap.raised(to: Needed(self.locks[index].needs.all, 0)) : overlap
-        var (chosen, suffices) = (SlotSet(), false)
+        var chosen = SlotSet()
+        var suffices = false
         for node in readers {
             guard !suffices, let place = replicas.owners.slot(of: node) else {
                 owners.removeAll { $0 == node }
@@ -133,14 +133,16 @@ extension Node {
         }
         self.locks[index].isLockedByFew = !suffices
         if self.locks[index].isLockedByFew { self.counters.lockedByFew += 1 }
-        (self.locks[index].owners, self.locks[index].generation) = (owners, self.ringChange.generation)
-        self.locks[index].isQuick = self.locks[index].isQuick == nil && self.lockQuickly(index)
-        if self.locks[index].isQuick == false { self.askNext(index) }
+        self.locks[index].owners = owners
+        self.locks[index].generation = self.ringChange.generation
+        let isQuick = self.locks[index].path == .undecided && self.lockQuickly(index)
+        self.locks[index].path = isQuick ? .quick : .ordered
+        if !isQuick { self.askNext(index) }
     }
 
     /// Puts silent owners last. So it does with this node if its copy is known to be out of date.
     private mutating func moveSilentOwnersLast(in owners: inout [NodeID], for index: Int) {
-        if case .verify = self.locks[index].chore, owners.first == self.me { owners.append(owners.removeFirst()) }
+        if case .verify = self.locks[index].purpose, owners.first == self.me { owners.append(owners.removeFirst()) }
         let quiet = self.peers.quiet
         guard !quiet.isEmpty else { return }
         owners = owners.filter { !quiet.contains($0) } + owners.filter { quiet.contains($0) }
@@ -186,7 +188,7 @@ extension Node {
         switch answer {
         case .waits:
             guard self.locks[index].waits else { return self.endLock(index, .failed(.lockBusy)) }
-            if self.locks[index].isQuick == true { return self.chooseOthers(index, than: nil) }
+            if self.locks[index].path == .quick { return self.chooseOthers(index, than: nil) }
             self.locks[index].phase = .asking(since: since, isInLine: true)
             self.locks[index].inLineSince = self.locks[index].inLineSince ?? self.now.instant
         case .refused:
@@ -243,7 +245,7 @@ extension Node {
         let read = self.locks[index].read
         let latest = self.locks[index].latest
         guard let strict = self.locks[index].strict, let ballot = strict.ballot else {
-            if case .put(let put) = self.locks[index].put, !put.ifAbsent { return request }
+            if case .write(let put) = self.locks[index].purpose, !put.ifAbsent { return request }
             return self.prepared(request, after: read.record, at: read.at, latest: latest)
         }
         self.locks[index].strict?.hasProposed = true
@@ -251,7 +253,9 @@ extension Node {
         put.proposal = WriteProposal(cluster: strict.cluster, ballot: ballot.second, isPlainSet: false)
         // A write that came without a lock keeps its meaning. Its coordinator has the versions that were read.
         // A restored value keeps its timestamp, even if it is written only where the key is absent.
-        if case .put(let own) = self.locks[index].put, !own.ifAbsent || own.skipsClientLimits { return .put(put) }
+        if case .write(let original) = self.locks[index].purpose, !original.ifAbsent || original.skipsClientLimits {
+            return .put(put)
+        }
         return self.prepared(.put(put), after: read.record, at: read.at, latest: latest)
     }
 
@@ -260,7 +264,7 @@ extension Node {
         while !self.locks.writes.isEmpty {
             let (tag, answer) = self.locks.writes.removeFirst()
             guard let index = self.locks.index(of: tag) else { continue }
-            if self.locks[index].isAppending, self.locks[index].put == nil, answer.refusesAppending {
+            if self.locks[index].isAppending, !self.locks[index].purpose.isWrite, answer.refusesAppending {
                 self.locks[index].phase = .locked
                 self.answer(self.locks[index].target, answer)
                 continue
@@ -271,7 +275,7 @@ extension Node {
             if isStrict, !self.locks[index].isAppending, case .failed(let failure) = answer, failure.isRetryableConflict
             {
                 // The lock had ended at the coordinator, and nothing was written.
-                if self.locks[index].put != nil, self.now.instant < self.locks[index].deadline {
+                if self.locks[index].purpose.isWrite, self.now.instant < self.locks[index].deadline {
                     self.chooseOthers(index, than: nil)
                     continue
                 }
@@ -280,7 +284,7 @@ extension Node {
             if case .stored(_, let acks, let needed) = answer {
                 // A delete of a missing key stores nothing that would end the promise.
                 if self.locks[index].read.record.readableBytes == 0,
-                    self.locks[index].put?.asPut.metadata.isEnding ?? false
+                    self.locks[index].purpose.put?.metadata.isEnding ?? false
                 {
                     self.locks[index].strict?.hasProposed = false
                 }
@@ -312,7 +316,7 @@ extension Node {
     mutating func endLock(_ index: Int, _ response: ClientResponse?) {
         self.letGo(index)
         let operation = self.locks.remove(index)
-        if case .get = operation.chore { self.forgetSharedGet(operation.id, of: operation.name) }
+        if case .strictGet = operation.purpose { self.forgetSharedGet(operation.id, of: operation.name) }
         guard let response else { return }
         self.answer(operation.target, response)
         for target in operation.followers { self.answer(target, response) }
@@ -360,7 +364,7 @@ extension Node {
         // A new tag: an answer to the grants of before must not be taken for one to those that come.
         var operation = self.locks.remove(index)
         if let node { operation.unfit.append(node) }
-        operation.isQuick = false
+        operation.path = .ordered
         operation.strict?.restart()
         let index = self.locks.place(operation)
         self.chooseOwners(index)
@@ -410,7 +414,7 @@ extension Node {
         self.found.removeAll(keepingCapacity: true)
         self.locks.indices(into: &self.found) { operation in
             switch operation.phase {
-            case .asking, .reading: operation.readers.contains(node)
+            case .asking, .reading: operation.replicas.readers.contains(node)
             case .looking, .locked, .writing: false
             }
         }
@@ -418,20 +422,19 @@ extension Node {
         for index in concerned {
             if self.locks[index].owners.contains(node) {
                 self.chooseOthers(index, than: node)
-            } else if let place = self.locks[index].readers.firstIndex(of: node) {
-                self.loseReader(index, place)
+            } else if self.locks[index].replicas.readers.contains(node) {
+                self.loseReader(index, node)
             }
         }
     }
 
-    private mutating func loseReader(_ index: Int, _ place: Int) {
+    private mutating func loseReader(_ index: Int, _ node: NodeID) {
         guard case .reading = self.locks[index].phase else {
-            self.locks[index].readers.remove(at: place)
-            if self.locks[index].isQuick == true { self.locks[index].answers.remove(at: place) }
-            return
+            let hasBegun = self.locks[index].path == .quick
+            return self.locks[index].replicas.removeReader(node, hasBegun: hasBegun)
         }
-        guard self.locks[index].answers[place] == nil else { return }
-        self.locks[index].answers[place] = .overloaded
+        guard self.locks[index].replicas.isWaiting(for: node) else { return }
+        self.locks[index].replicas.setAnswer(.overloaded, of: node)
         self.compareLocked(index)
     }
 }

@@ -8,7 +8,7 @@ extension Node {
 
     /// One that stands in line asks only one owner, and would not notice that others are gone.
     mutating func lookAtOwners(_ index: Int) {
-        for node in self.locks[index].readers where node != self.me {
+        for node in self.locks[index].replicas.readers where node != self.me {
             self.peers.quiet.look(at: node, self.now.instant)
         }
     }

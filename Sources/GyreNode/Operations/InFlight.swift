@@ -202,7 +202,9 @@ extension Node {
         case .delivery: return self.handoff.usesRing(before: generation)
         // A read within a transaction is covered by its transaction.
         case .lock:
-            return self.locks.contains { $0.generation < generation && !$0.owners.isEmpty && $0.transaction == nil }
+            return self.locks.contains {
+                $0.generation < generation && !$0.owners.isEmpty && $0.purpose.transaction == nil
+            }
         case .transaction: return self.transactions.coordinated.values.contains { $0.generation != generation }
         // These write through a put, which chooses its owners when it begins.
         case .forward, .clear, .region: return false

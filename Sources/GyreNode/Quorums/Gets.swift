@@ -108,10 +108,10 @@ extension Node {
     private mutating func follow(_ index: Int, _ step: GetMachine.Step) {
         if step != .wait, self.gets[index].machine.hasDifferences, case .get(let get) = self.gets[index].strictRequest {
             let operation = self.removeGet(index)
-            let shown = operation.machine.answered.map {
-                (operation.replicas.node(at: $0), operation.machine.digest(at: $0))
+            let digests = operation.machine.answered.map {
+                ReplicaDigest(node: operation.replicas.node(at: $0), digest: operation.machine.digest(at: $0))
             }
-            return self.getUnderLock(get, operation.target, deadline: operation.deadline, shown: shown)
+            return self.getUnderLock(get, operation.target, deadline: operation.deadline, digests: digests)
         }
         if step != .wait, self.gets[index].wish.skipsValues, self.gets[index].machine.hasDifferences {
             // A record without its value must not take part in a merge or a repair.

@@ -13,28 +13,27 @@ extension Node {
         guard own.phase == .locked, let place = own.places[get.name] else {
             return self.answer(target, .failed(.conflict))
         }
-        var operation = LockOperation(
-            id: RequestID(client: own.id.number, sequence: self.transactions.nextTag()), name: get.name, target: target,
-            put: nil,
-            wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: false,
-            reads: get.reads, primaryReads: get.primaryReads, began: self.now.instant,
-            deadline: self.now.instant.advanced(by: Self.waitMost), trace: nil)
-        operation.needs = self.needed(by: get) ?? (self.quorum.reads, 0)
-        operation.transaction = own
-        operation.expectsWrite = own.defersValidation
-        operation.strict = self.strictLock(in: get.name.bucket, isFirm: false)
-        operation.readers = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
-        if operation.readers.count < operation.needs.all, self.includeSlowOwners(after: own) {
+        let id = RequestID(client: own.id.number, sequence: self.transactions.nextTag())
+        let needs = self.needed(by: get) ?? (self.quorum.reads, 0)
+        let strict = self.strictLock(in: get.name.bucket, isFirm: false)
+        var readers: [NodeID] = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
+        if readers.count < needs.all, self.includeSlowOwners(after: own) {
             self.abort(own, .conflict)
             return self.answer(target, .failed(.conflict))
         }
-        operation.readers = self.slowestLast(operation.readers)
-        if let mine = operation.readers.firstIndex(of: self.me) { operation.readers.swapAt(0, mine) }
-        if operation.strict != nil, self.mayDeferValidation(ofKeyAt: place, in: own, reads: operation.needs.all) {
-            operation.defersValidation = true
-            operation.readers.removeLast(operation.readers.count - 1)
-            operation.needs = (all: 1, primaries: 0)
-        }
+        readers = self.slowestLast(readers)
+        if let localIndex = readers.firstIndex(of: self.me) { readers.swapAt(0, localIndex) }
+        let defersValidation = strict != nil && self.mayDeferValidation(ofKeyAt: place, in: own, reads: needs.all)
+        if defersValidation { readers.removeLast(readers.count - 1) }
+        var operation = LockOperation(
+            id: id, name: get.name, target: target,
+            purpose: .transactionRead(own, defersValidation: defersValidation, expectsWrite: own.defersValidation),
+            wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: false,
+            reads: get.reads, primaryReads: get.primaryReads, began: self.now.instant,
+            deadline: self.now.instant.advanced(by: Self.waitMost), trace: nil)
+        operation.needs = defersValidation ? (all: 1, primaries: 0) : needs
+        operation.strict = strict
+        operation.replicas.choose(readers)
         self.readLocked(self.locks.place(operation))
     }
 
@@ -45,25 +44,27 @@ extension Node {
             return true
         }
         // Another attempt reads the other holders.
-        if self.locks[index].defersValidation {
+        if self.locks[index].purpose.defersValidation {
             if self.stopsWaiting(for: node, in: own) { return true }
             return self.locks[index].hasWaited(TransactionState.silenceMost, at: now)
                 && own.isCarried { $0 != node && own.holder($0) != nil }
         }
         if self.locks[index].shortage == nil, self.stopsWaiting(for: node, in: own) { return true }
         guard self.locks[index].hasWaited(TransactionState.silenceMost, at: now), self.locks[index].shortage == nil,
-            self.locks[index].answers.count(where: { $0 == nil }) * 2 < self.locks[index].readers.count
+            self.locks[index].replicas.waiting.count * 2 < self.locks[index].replicas.readers.count
         else { return false }
         return own.isCarried { $0 != node && own.holder($0) != nil }
     }
 
     /// A holder that was not read cannot vouch for the key. False where that ends the transaction.
     mutating func keepReaders(_ index: Int, in own: Coordination) -> Bool {
-        for (node, answer) in zip(self.locks[index].readers, self.locks[index].answers) where answer?.isReading != true
-        {
+        let replicas = self.locks[index].replicas
+        for node in replicas.readers where !replicas.hasRead(node) {
             self.passBy(node, in: own)
         }
-        if self.locks[index].defersValidation, own.holder(self.locks[index].readers[0]) == nil { return false }
+        if self.locks[index].purpose.defersValidation, own.holder(self.locks[index].replicas.readers[0]) == nil {
+            return false
+        }
         return own.phase == .locked
     }
 
@@ -76,9 +77,9 @@ extension Node {
             return false
         }
         own.keys[place].deferredRead = nil
-        if self.locks[index].defersValidation, let ballot = self.locks[index].strict?.ballot {
+        if self.locks[index].purpose.defersValidation, let ballot = self.locks[index].strict?.ballot {
             own.keys[place].deferredRead = DeferredRead(
-                reader: self.locks[index].readers[0], digest: DeferredRead.digest(of: record, name: name),
+                reader: self.locks[index].replicas.readers[0], digest: DeferredRead.digest(of: record, name: name),
                 ballot: ballot)
         }
         // A hash is read a second time for its expiries. A delete still needs the numbers that only the first read has.

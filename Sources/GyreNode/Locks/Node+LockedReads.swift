@@ -9,7 +9,7 @@ import NIOCore
 extension Node {
     /// Lets fallbacks make up for owners that cannot be read, as they do for a get. False where there are too few readers even so.
     mutating func chooseReaders(_ index: Int, among owners: [NodeID]) -> Bool {
-        (self.locks[index].readers, self.locks[index].standIns) = (owners, [])
+        self.locks[index].replicas.choose(owners)
         let needs = self.locks[index].needs
         guard owners.count < needs.all else { return true }
         guard self.locks[index].strict == nil else { return false }
@@ -18,19 +18,18 @@ extension Node {
         for place in replicas.replaced {
             let node = replicas.node(at: place)
             guard let owner = replicas.target(at: place), !owners.contains(node) else { continue }
-            self.locks[index].readers.append(node)
-            self.locks[index].standIns.append((node, owner))
+            self.locks[index].replicas.addFallback(node, for: owner)
         }
-        return self.locks[index].readers.count >= needs.all && owners.count >= needs.primaries
+        return self.locks[index].replicas.readers.count >= needs.all && owners.count >= needs.primaries
     }
 
     /// All lock the object: it is read from every owner that can be reached, since a write that fallbacks took is known to one of
     /// them only.
     mutating func readLocked(_ index: Int) {
-        let readers = self.locks[index].readers
+        let readers = self.locks[index].replicas.readers
         self.locks[index].strict?.confirming = nil
         self.locks[index].phase = .reading(since: self.now.instant)
-        self.locks[index].answers = Array(repeating: nil, count: readers.count)
+        self.locks[index].replicas.begin()
         // This node is the first, if it is an owner.
         for (place, node) in readers.enumerated() { self.fetchLocked(index, from: node, whole: place == 0) }
     }
@@ -38,7 +37,8 @@ extension Node {
     /// Where this node and one other suffice, it takes its own grant, and has the other read with its grant: a digest counts only if all locked
     /// the object when it was read. Neither stands in line, so their order cannot lead to a deadlock. False where nothing was done.
     mutating func lockQuickly(_ index: Int) -> Bool {
-        let (tag, name) = (self.locks.tag(index), self.locks[index].name)
+        let tag = self.locks.tag(index)
+        let name = self.locks[index].name
         let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
         guard self.locks[index].owners.count == 2, let own = self.locks[index].owners.firstIndex(of: self.me),
             self.locks[index].allowsFastPath, self.otherRing == nil, self.hasAdopted(.quickLocks),
@@ -51,13 +51,14 @@ extension Node {
             !self.locks[index].isLockedByFew,
             self.ring.members.count <= self.quorum.replicas
         {
-            self.locks[index].readers = self.locks[index].owners
+            let owners = self.locks[index].owners
+            self.locks[index].replicas.keepOnly(owners)
         }
         self.locks[index].granted = 1
         self.locks[index].phase = .asking(since: self.now.instant, isInLine: false)
-        self.locks[index].answers = Array(repeating: nil, count: self.locks[index].readers.count)
+        self.locks[index].replicas.begin()
         let milliseconds = UInt32(clamping: until.since(self.now.instant).wholeMilliseconds)
-        for node in self.locks[index].readers.dropFirst() {
+        for node in self.locks[index].replicas.readers.dropFirst() {
             if self.locks[index].strict != nil {
                 self.askForPromise(index, of: node, whole: false, grant: .wanted(milliseconds: milliseconds))
             } else if node == self.locks[index].owners[1] {
@@ -72,8 +73,10 @@ extension Node {
 
     private mutating func fetchLocked(_ index: Int, from node: NodeID, whole: Bool) {
         guard self.locks[index].strict == nil else { return self.askForPromise(index, of: node, whole: whole) }
-        let (tag, name, wish) = (self.locks.tag(index), self.locks[index].name, self.locks[index].wish)
-        switch (self.locks[index].owner(replacedBy: node), node == self.me) {
+        let tag = self.locks.tag(index)
+        let name = self.locks[index].name
+        let wish = self.locks[index].wish
+        switch (self.locks[index].replicas.owner(replacedBy: node), node == self.me) {
         case (nil, true): self.store(.read(StorageTag(rawValue: tag), name, wish.depth))
         case (nil, false):
             self.time(.read, tag, of: name, at: node)
@@ -93,7 +96,7 @@ extension Node {
             }
         if case .refused(.prepared) = outcome { return self.onHeld(from: self.me, tag, .overloaded) }
         if case .corrupt = answer, let index = self.locks.index(of: tag),
-            self.locks[index].owner(replacedBy: self.me) == nil
+            self.locks[index].replicas.owner(replacedBy: self.me) == nil
         {
             self.beginHeal(self.locks[index].name)
         }
@@ -104,7 +107,7 @@ extension Node {
     mutating func onHeld(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.locks.index(of: tag), self.locks[index].strict?.confirming == nil else { return }
         switch self.locks[index].phase {
-        case .asking where self.locks[index].isQuick == true:
+        case .asking where self.locks[index].path == .quick:
             guard node == self.locks[index].owners[1] else { break }
             self.locks[index].granted = 2
             self.locks[index].phase = .reading(since: self.now.instant)
@@ -122,55 +125,44 @@ extension Node {
     /// Counts the first answer of a reader, and continues when it was the last one.
     mutating func noteAnswer(_ index: Int, from node: NodeID, _ outcome: FetchOutcome) {
         let tag = self.locks.tag(index)
-        guard let place = self.locks[index].readers.firstIndex(of: node),
-            case .none = self.locks[index].answers[place]
-        else { return }
+        guard self.locks[index].replicas.isWaiting(for: node) else { return }
         // A late answer to the question before.
         if self.locks[index].wish.after == nil, case .record(let record) = outcome, Siblings.isTail(record) { return }
-        if outcome != .absent, self.locks[index].owner(replacedBy: node) != nil {
+        if outcome != .absent, self.locks[index].replicas.owner(replacedBy: node) != nil {
             self.tombstones.noteHintRead(by: tag)
         }
         if !outcome.isReading, self.locks[index].owners.contains(node) {
             return self.chooseOthers(index, than: node)
         }
-        self.locks[index].answers[place] = outcome
+        self.locks[index].replicas.setAnswer(outcome, of: node)
         self.compareLocked(index)
     }
 
-    /// Fetches whole records from owners whose digest says that they know something else than the one record that is here, and goes on
-    /// once nothing is missing.
+    /// Fetches the records of the readers whose digests differ, and concludes the read once nothing is outstanding.
     mutating func compareLocked(_ index: Int) {
-        guard let base = self.locks[index].answers[0] else { return }
-        guard self.locks[index].readers.count > 1 else { return self.concludeLock(index) }
         let name = self.locks[index].name
-        var known: UInt64 = 0
-        if case .record(let record) = base { known = RecordDigest(of: record, name: name).rawValue }
-        for (place, node) in self.locks[index].readers.enumerated() {
-            guard case .digest(let digest) = self.locks[index].answers[place], digest != known else { continue }
-            self.locks[index].answers[place] = nil
-            self.fetchLocked(index, from: node, whole: true)
-        }
-        if !self.locks[index].answers.contains(where: { $0 == nil }) {
-            self.concludeLock(index)
+        switch self.locks[index].replicas.next(for: name) {
+        case .wait: break
+        case .fetchRecords(let nodes):
+            for node in nodes { self.fetchLocked(index, from: node, whole: true) }
+        case .complete: self.concludeLock(index)
         }
     }
 
     /// All is known: the client is told, or the put is done.
     private mutating func concludeLock(_ index: Int) {
-        let transaction = self.locks[index].transaction
+        let transaction = self.locks[index].purpose.transaction
         if let transaction, !self.keepReaders(index, in: transaction) { return self.endLock(index, .failed(.conflict)) }
         if let failure = self.locks[index].shortage {
             self.counters.unavailable += 1
             return self.endLock(index, .failed(failure))
         }
-        guard let (record, doDiffer) = self.locks[index].merged else {
+        guard let (record, stale) = self.locks[index].replicas.result else {
             self.counters.malformedMessages += 1
             return self.endLock(index, .failed(.corrupt))
         }
         let name = self.locks[index].name
         let wish = self.locks[index].wish
-        let stale =
-            doDiffer || self.locks[index].answers.contains(.absent) ? self.locks[index].differing(from: record) : []
         // A holder that cannot be repaired by a tail could prepare no later one.
         let canRepair =
             transaction == nil || self.locks[index].strict != nil || wish.headOnly || wish.after == nil
@@ -178,7 +170,7 @@ extension Node {
             || stale.allSatisfy { RecordRules.fits(record, onto: $0.held, name: name) }
         guard wish.suffices(record), canRepair, !wish.lacksNumbers(of: record, at: self.now.wall) else {
             self.locks[index].wish.after = nil
-            if let transaction { self.locks[index].readers.removeAll { transaction.holder($0) == nil } }
+            if let transaction { self.locks[index].replicas.removeReaders { transaction.holder($0) == nil } }
             // All have just answered, and a long journal takes its time.
             self.locks[index].rounds += 3
             self.locks[index].allowTransfer(of: record, at: self.now.instant)
@@ -196,10 +188,12 @@ extension Node {
             // The promises protect the write, so the time that the read took need not count against it.
             self.beginLease(index)
         }
-        if case .verify(let copy) = self.locks[index].chore { return self.finishVerification(index, of: copy, record) }
+        if case .verify(let copy) = self.locks[index].purpose {
+            return self.finishVerification(index, of: copy, record)
+        }
         let response = self.found(record, name, wish, self.now.wall)
         self.locks[index].phase = .locked
-        self.locks[index].answers = []
+        self.locks[index].replicas.discardAnswers()
         self.locks[index].read = (record, self.now.wall)
         if case .found(let shown) = response { self.locks[index].latest = Siblings.latestTime(of: shown) }
         self.locks[index].stale = stale.map(\.node)
@@ -211,42 +205,7 @@ extension Node {
         {
             self.repairStale(index)
         }
-        if let transaction {
-            let isValid = self.noteRead(index, in: transaction)
-            return self.endLock(index, isValid ? response : .failed(.conflict))
-        }
         self.useLock(index, response)
-    }
-
-    /// Does what the lock was taken for. `response` shows what was read.
-    private mutating func useLock(_ index: Int, _ response: ClientResponse) {
-        let target = self.locks[index].target
-        if case .get = self.locks[index].chore {
-            self.counters.readsAnswered += 1
-            self.repairAfterGet(index)
-            return self.endLock(index, response)
-        }
-        if let chore = self.locks[index].chore { return self.finish(chore, index) }
-        guard case .put(var put) = self.locks[index].put else { return self.answer(target, response) }
-        if put.ifUnchanged {
-            if case .failed = response { return self.endLock(index, response) }
-            guard case .found(let record) = response, case .given(let given) = put.seen,
-                let context = try? Siblings.context(of: record), given.descends(from: context)
-            else {
-                // The client's next read may ask other owners, and must find what this read has found.
-                self.repairStale(index)
-                return self.endLock(index, .failed(.exists))
-            }
-            put.ifUnchanged = false
-        }
-        guard put.ifAbsent else { return self.writeLocked(index, .put(put), target) }
-        guard case .notFound(let context) = response else {
-            let isUndecided = response == .failed(.corrupt) || response == .failed(.clocksDisagree)
-            return self.endLock(index, isUndecided ? response : .failed(.exists))
-        }
-        put.ifAbsent = false
-        put.seen = .given(context)
-        self.writeLocked(index, .put(put), target)
     }
 
     /// Sends what was read to the owners that lack some of it.
@@ -257,24 +216,22 @@ extension Node {
         self.locks[index].stale = []
     }
 
-    /// Whoever locks the object must be heard, and so must R replicas; other owners are asked in case they know more.
+    /// Gives up on late readers where possible. The owners that lock the key must answer, and so must R replicas.
     mutating func passBySilentReaders(_ index: Int) {
-        for (node, answer) in zip(self.locks[index].readers, self.locks[index].answers)
-        where answer == nil && node != self.me {
-            self.peers.quiet.look(at: node, self.now.instant)
-        }
-        if let silent = self.locks[index].silentOwner {
+        let waiting = self.locks[index].replicas.waiting
+        for node in waiting where node != self.me { self.peers.quiet.look(at: node, self.now.instant) }
+        if let silent = waiting.first(where: { self.locks[index].owners.contains($0) }) {
             return self.chooseOthers(index, than: silent)
         }
         let isNeeded = self.locks[index].shortage != nil
-        for (place, node) in self.locks[index].readers.enumerated() where self.locks[index].answers[place] == nil {
-            if let transaction = self.locks[index].transaction {
-                if self.passesBy(node, reading: index, in: transaction) {
-                    self.locks[index].answers[place] = .overloaded
+        for node in waiting {
+            let isGivenUp =
+                if let transaction = self.locks[index].purpose.transaction {
+                    self.passesBy(node, reading: index, in: transaction)
+                } else {
+                    !isNeeded || self.peers.quiet.silence(of: node, at: self.now.instant) >= QuietPeers.most
                 }
-            } else if !isNeeded || self.peers.quiet.silence(of: node, at: self.now.instant) >= QuietPeers.most {
-                self.locks[index].answers[place] = .overloaded
-            }
+            if isGivenUp { self.locks[index].replicas.setAnswer(.overloaded, of: node) }
         }
         self.locks[index].phase = .reading(since: self.now.instant)
         self.compareLocked(index)
