@@ -71,7 +71,7 @@ package struct CutLedger: Sendable {
 
     private mutating func addStreams(of survey: ViewSurvey) {
         // A former owner can have the only copy of a delivered hint until it has handed the partition over.
-        for partition in survey.heldPartitions.map({ Int($0) }) where self.report.owners.indices.contains(partition) {
+        for partition in survey.storedPartitions.map({ Int($0) }) where self.report.owners.indices.contains(partition) {
             guard !self.report.owners[partition].contains(survey.node) else { continue }
             self.streams[partition, default: []].append(CutAdditions.Stream(node: survey.node, target: nil))
         }

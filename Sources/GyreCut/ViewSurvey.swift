@@ -10,7 +10,7 @@ package struct ViewSurvey: Sendable {
     /// What to ask next; nil when the survey is complete.
     package private(set) var question: ViewQuestion? = .transactions(after: nil)
     private(set) var transactions: [(id: TransactionID, record: TransactionRecord)] = []
-    private(set) var heldPartitions: [UInt32] = []
+    private(set) var storedPartitions: [UInt32] = []
     private(set) var hintedPartitions: [(target: NodeID, partitions: [UInt32])] = []
     private(set) var isDamaged = false
 
@@ -27,9 +27,9 @@ package struct ViewSurvey: Sendable {
                 self.transactions.append(read)
             }
             guard isComplete || page.last != nil && page.last?.key != after else { return false }
-            self.question = isComplete ? .heldPartitions : .transactions(after: page.last?.key)
-        case (.heldPartitions?, .partitions(let partitions, nil, let isDamaged)):
-            self.heldPartitions = partitions
+            self.question = isComplete ? .storedPartitions : .transactions(after: page.last?.key)
+        case (.storedPartitions?, .partitions(let partitions, nil, let isDamaged)):
+            self.storedPartitions = partitions
             if isDamaged { self.isDamaged = true }
             self.question = .hintedPartitions(after: nil)
         case (.hintedPartitions(let after)?, .partitions(let partitions, let target, let isDamaged)):

@@ -21,7 +21,7 @@ package struct ExchangeMachine: Sendable {
         case askRoot(UInt64)
         /// Ask the peer for its leaves under these inners (bit 0 is inner 0): `onLeaves`.
         case askLeaves(mask: UInt32)
-        /// List `own` in the own store (`onOwnKeys`), ask the peer to list `peer` (`onPeerKeys`); at least one is
+        /// List `own` in the own store (`onLocalKeys`), ask the peer to list `peer` (`onPeerKeys`); at least one is
         /// there.
         case list(own: Listing?, peer: Listing?)
         /// Fetch `pull`, send `push`, do both with `reconcile`; then `onSettled`. At least one is not empty.
@@ -187,7 +187,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// The own store answered the `own` of `list`.
-    package mutating func onOwnKeys(_ page: KeyPage) -> Step {
+    package mutating func onLocalKeys(_ page: KeyPage) -> Step {
         guard case .listing = self.phase, self.local.isAsked else { return self.refuse(.outOfPlace) }
         if let fault = page.fault(for: self.listing(self.local), entriesMax: self.pageMax) {
             return self.refuse(.ownPage(fault))

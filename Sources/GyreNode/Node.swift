@@ -143,7 +143,8 @@ package struct Node: ~Copyable {
         self.access = access
         self.identity = ClusterIdentity(id: clusterID, hasStoredObjects: recovered.holdsObjects)
         self.ringChange = ringChange
-        self.tombstones = TombstoneCollector(life: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
+        self.tombstones = TombstoneCollector(
+            incarnation: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
         self.peers = Peers(reachable: [me.node])
         self.startup = StartupQueue(of: me.node, at: now.instant)
         self.monitor = HealthMonitor(at: now.instant)
@@ -151,33 +152,38 @@ package struct Node: ~Copyable {
         self.dots = DotSource(
             author: recovered.author ?? me.node, floor: recovered.counterFloor, block: options.leaseBlock)
         // Every life has leased dots further on than the one before, or else started at another time.
-        let life = StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds)
-        self.regions = RegionState(regionDocument, life: life, floor: recovered.counterFloor, options: options.regions)
+        let incarnation = StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds)
+        self.regions = RegionState(
+            regionDocument, incarnation: incarnation, floor: recovered.counterFloor, options: options.regions)
         self.changeLog = ChangeLogState(recovered, regionDocument, options.regions, at: now.instant)
-        self.puts = SlotTable(kind: .put, life: life)
-        self.gets = SlotTable(kind: .get, life: life)
-        self.forwards = SlotTable(kind: .forward, life: life)
-        self.lists = SlotTable(kind: .list, life: life)
-        self.explains = SlotTable(kind: .explain, life: life)
-        self.inspections = SlotTable(kind: .inspection, life: life)
-        self.clears = SlotTable(kind: .clear, life: life)
-        self.diskWork = SlotTable(kind: .diskWork, life: life)
-        let mayHaveHeld = recovered.counterFloor > 1 && !known.isEmpty
-        self.locks = LockTable(life: life, from: mayHaveHeld ? now.instant.advanced(by: options.lockFarewell) : .start)
-        let ownLife = StableHash.xxh3(life, seed: me.node.rawValue)
+        self.puts = SlotTable(kind: .put, incarnation: incarnation)
+        self.gets = SlotTable(kind: .get, incarnation: incarnation)
+        self.forwards = SlotTable(kind: .forward, incarnation: incarnation)
+        self.lists = SlotTable(kind: .list, incarnation: incarnation)
+        self.explains = SlotTable(kind: .explain, incarnation: incarnation)
+        self.inspections = SlotTable(kind: .inspection, incarnation: incarnation)
+        self.clears = SlotTable(kind: .clear, incarnation: incarnation)
+        self.diskWork = SlotTable(kind: .diskWork, incarnation: incarnation)
+        let mayHaveGrantedLocks = recovered.counterFloor > 1 && !known.isEmpty
+        self.locks = LockTable(
+            incarnation: incarnation,
+            from: mayHaveGrantedLocks ? now.instant.advanced(by: options.lockFarewell) : .start)
+        let localIncarnation = StableHash.xxh3(incarnation, seed: me.node.rawValue)
         self.handoff = HintedHandoff(
-            recovered, me: me.node, partitionCount: options.partitionCount, life: life, client: ownLife)
-        self.exchanges = Exchanges(life: life, options: options.exchange)
+            recovered, me: me.node, partitionCount: options.partitionCount, incarnation: incarnation,
+            client: localIncarnation)
+        self.exchanges = Exchanges(incarnation: incarnation, options: options.exchange)
         self.repairs = Repairs(mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
-        self.heals = SlotTable(kind: .heal, life: life)
+        self.heals = SlotTable(kind: .heal, incarnation: incarnation)
         self.trees = MerkleTrees(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.usage = UsageState(shape: shape)
-        self.authors = AuthorState(seed: authorSeed ^ ownLife)
-        self.cuts = BackupCuts(life: ownLife)
+        self.authors = AuthorState(seed: authorSeed ^ localIncarnation)
+        self.cuts = BackupCuts(incarnation: localIncarnation)
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
-        self.transactions = TransactionState(life: ownLife, at: now.instant)
-        self.ballots = BallotState(counter: BallotCounter(document: recovered.ballots, life: ownLife, at: now.instant))
+        self.transactions = TransactionState(incarnation: localIncarnation, at: now.instant)
+        self.ballots = BallotState(
+            counter: BallotCounter(document: recovered.ballots, incarnation: localIncarnation, at: now.instant))
         self.recover(recovered, transactions: open)
     }
 
@@ -207,15 +213,15 @@ package struct Node: ~Copyable {
     /// The operations in flight, and their limit.
     package mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
 
-    /// The first step of a life: leases dots and learns the ring from the members known. `ownClient` names requests of this very process, which
+    /// The first step of a life: leases dots and learns the ring from the members known. `localClient` names requests of this very process, which
     /// never come twice.
-    package mutating func start(at now: Now, ownClient: UInt64? = nil, into effects: inout [NodeEffect]) {
+    package mutating func start(at now: Now, localClient: UInt64? = nil, into effects: inout [NodeEffect]) {
         swap(&self.effects, &effects)
         defer { swap(&self.effects, &effects) }
         self.now = now
-        self.requestLog.exempt = ownClient
+        self.requestLog.exempt = localClient
         self.turnLog()
-        self.keepLife()
+        self.storeIncarnation()
         self.storeStandbyAuthor()
         self.leaseDots()
         if self.membership.me.replaces != nil, !self.repairs.mustRebuild { self.retireReplaced() }

@@ -256,7 +256,7 @@ final class NodeShell {
         self.node.waitForClients(true)
         self.isStepping = true
         var effects: [NodeEffect] = []
-        self.node.start(at: self.now, ownClient: self.clientNumber, into: &effects)
+        self.node.start(at: self.now, localClient: self.clientNumber, into: &effects)
         self.endTurn(&effects)
         self.publishClusterTime()
         let bound = NIOLoopBound(self, eventLoop: self.loop)

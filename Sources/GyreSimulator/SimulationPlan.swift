@@ -214,7 +214,7 @@ struct SimulationPlan: Sendable {
         }
         guard random.chance(1, in: 4) else { return }
         self.ringChange.settleDelay = .milliseconds(random.within(0...50))
-        self.ringChange.patience = .milliseconds(random.within(0...20))
+        self.ringChange.proposalDelay = .milliseconds(random.within(0...20))
         // Pages wait for their turn, across whatever happens meanwhile.
         self.ringChange.fetchRate = 2_000
         self.ringChange.fetchRateOfSeveral = 2_000

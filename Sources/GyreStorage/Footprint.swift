@@ -31,7 +31,7 @@ package struct Footprint: Hashable, Sendable {
     }
 
     /// Whether there is a key, be it expired.
-    package var lives: Bool { self.bytes > 0 }
+    package var isLive: Bool { self.bytes > 0 }
 
     private mutating func read(_ record: ObjectRecord) {
         if record.versionCount > 1 {

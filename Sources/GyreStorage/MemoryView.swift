@@ -17,7 +17,7 @@ struct MemoryView: Sendable {
         case .close: .closed
         case .list(let range): .page(self.list(range))
         case .read(let names, let bytesMax): .page(self.read(names, bytesMax: bytesMax))
-        case .heldPartitions(let count): .partitions(self.partitions(of: nil, count: count))
+        case .storedPartitions(let count): .partitions(self.partitions(of: nil, count: count))
         case .hintedPartitions(let after, let count): .partitions(self.hintedPartitions(after: after, count: count))
         case .transactions(let after, let countMax, let bytesMax):
             self.transactions(after: after, countMax: countMax, bytesMax: bytesMax)

@@ -50,20 +50,20 @@ package struct ListedObject: Sendable {
     /// Whether one of its versions has an expiry.
     package let hasExpiry: Bool
     /// Whether it has a version, expired ones included; so it is taken to be when its record is corrupt.
-    package let lives: Bool
+    package let isLive: Bool
     /// What it counts for; only in a listing of `digests`.
     package private(set) var footprint = Footprint()
 
     /// Joins the parts.
     package init(
         name: ObjectName, digest: RecordDigest?, record: ByteBuffer = ByteBuffer(), hasExpiry: Bool = false,
-        lives: Bool = true
+        isLive: Bool = true
     ) {
         self.name = name
         self.digest = digest
         self.record = record
         self.hasExpiry = hasExpiry
-        self.lives = lives
+        self.isLive = isLive
     }
 
     /// What a listing shows of `stored`; nil when nothing is held.
@@ -87,7 +87,7 @@ package struct ListedObject: Sendable {
             }
             self.init(
                 name: name, digest: record.digest, record: body, hasExpiry: record.hasExpiry,
-                lives: record.isLive)
+                isLive: record.isLive)
             if shape == .digests { self.footprint = Footprint(record) }
         }
     }
@@ -156,7 +156,7 @@ package struct RecordChange: Hashable, Sendable {
     }
 
     /// What it did to the key: a record without versions is that of a deleted one.
-    package enum Life: Hashable, Sendable {
+    package enum Existence: Hashable, Sendable {
         /// It lives as before, or is as dead.
         case same
         /// It lives now; so it is taken to do where nobody knows what it did before.
@@ -180,7 +180,7 @@ package struct RecordChange: Hashable, Sendable {
     /// What was there before.
     package let before: Before
     /// What became of the key.
-    package let life: Life
+    package let existence: Existence
     /// The digest of what stands there now.
     package let after: RecordDigest
     /// What the record counted for, and what it does now.
@@ -201,7 +201,7 @@ package struct RecordChange: Hashable, Sendable {
         }
         let new = Footprint(after)
         (self.old, self.new) = (old, new)
-        self.life = new.lives == old.lives ? .same : new.lives ? .begun : .ended
+        self.existence = new.isLive == old.isLive ? .same : new.isLive ? .begun : .ended
         self.after = after.digest
     }
 }

@@ -15,7 +15,7 @@ package enum ViewRequest: Sendable {
     /// for an object that is absent or corrupt.
     case read([ObjectName], bytesMax: Int)
     /// Finds the partitions that have objects. Reply: `partitions`.
-    case heldPartitions(partitionCount: Int)
+    case storedPartitions(partitionCount: Int)
     /// Finds the next node for which hints are stored, and the partitions of these hints. Reply: `partitions`.
     case hintedPartitions(after: NodeID?, partitionCount: Int)
     /// Lists the records of transactions by key. Reply: `transactions`, or `closed` if they cannot be read.

@@ -97,13 +97,13 @@ import Testing
             #expect(machine.onPeerKeys(page) == .failed(.peerPage(fault)))
             var other = try self.listing()
             #expect(other.onPeerKeys(KeyPage(entries: [], complete: true)) == .wait)
-            #expect(other.onOwnKeys(page) == .failed(.ownPage(fault)))
+            #expect(other.onLocalKeys(page) == .failed(.ownPage(fault)))
         }
     }
 
     @Test func aPeerThatRepeatsItsPageEndsIt() throws {
         var machine = try self.listing()
-        #expect(machine.onOwnKeys(KeyPage(entries: [], complete: true)) == .wait)
+        #expect(machine.onLocalKeys(KeyPage(entries: [], complete: true)) == .wait)
         let page = KeyPage(entries: self.entries(0..<4), complete: false)
         let names = Array(Self.names[0..<4])
         #expect(machine.onPeerKeys(page) == .settle(pull: names, push: [], reconcile: []))
@@ -114,7 +114,7 @@ import Testing
 
     @Test func aPeerThatNeverStopsRunsIntoTheLimitOfPages() throws {
         var machine = try self.listing(pageMax: 1, pagesMax: 5)
-        #expect(machine.onOwnKeys(KeyPage(entries: [], complete: true)) == .wait)
+        #expect(machine.onLocalKeys(KeyPage(entries: [], complete: true)) == .wait)
         for index in 0..<5 {
             let page = KeyPage(entries: self.entries(index..<index + 1), complete: false)
             #expect(machine.onPeerKeys(page) == .settle(pull: [Self.names[index]], push: [], reconcile: []))
@@ -127,7 +127,7 @@ import Testing
     @Test func whatLiesBehindTheHorizonWaitsAndIsNotListedAgain() throws {
         var machine = try self.listing()
         // Ours ends at name 3 and goes on; theirs reaches to name 9 and goes on.
-        #expect(machine.onOwnKeys(KeyPage(entries: self.entries(0..<4), complete: false)) == .wait)
+        #expect(machine.onLocalKeys(KeyPage(entries: self.entries(0..<4), complete: false)) == .wait)
         let theirs = self.entries(1..<2) + self.entries(7..<10)
         let names = Self.names
         #expect(
@@ -144,7 +144,7 @@ import Testing
             ("start", { $0.start(root: 0) }),
             ("root", { $0.onRoot(.same, own: MerkleTree()) }),
             ("leaves", { $0.onLeaves([], own: MerkleTree()) }),
-            ("own keys", { $0.onOwnKeys(page) }),
+            ("own keys", { $0.onLocalKeys(page) }),
             ("peer keys", { $0.onPeerKeys(page) }),
             ("settled", { $0.onSettled() }),
             ("copy", { $0.onCopy(page) }),
@@ -156,7 +156,7 @@ import Testing
         _ = masked.onRoot(.inners(self.words(0)), own: self.empty)
         let listing = try self.listing()
         var settling = listing
-        _ = settling.onOwnKeys(page)
+        _ = settling.onLocalKeys(page)
         _ = settling.onPeerKeys(KeyPage(entries: self.entries(0..<1), complete: true))
         var copying = ExchangeMachine(shape: try Sample.shape(), partition: 0, copyLeavesMax: 0)
         _ = copying.start(root: 0)
@@ -198,7 +198,7 @@ import Testing
                     .map { LeafGroup(inner: $0, leaves: self.noise(32, &random)) }
                 step = machine.onLeaves(groups, own: self.empty)
             case (_, .list(let own, let peer)):
-                if own != nil { step = machine.onOwnKeys(self.noisePage(&random)) }
+                if own != nil { step = machine.onLocalKeys(self.noisePage(&random)) }
                 if peer != nil { step = machine.onPeerKeys(self.noisePage(&random)) }
             case (_, .settle): step = machine.onSettled()
             case (_, .copy): step = machine.onCopy(self.noisePage(&random))

@@ -83,7 +83,7 @@ struct ExchangeRun {
         // Either answer may be the first.
         let peerFirst = self.rounds % 2 == 0
         if peerFirst, let peer { step = self.listPeer(peer, &machine) }
-        if let own { step = machine.onOwnKeys(self.here.page(own, entriesMax: machine.pageMax)) }
+        if let own { step = machine.onLocalKeys(self.here.page(own, entriesMax: machine.pageMax)) }
         if !peerFirst, let peer { step = self.listPeer(peer, &machine) }
         return step
     }

@@ -144,7 +144,7 @@ struct BackupCutTests {
         #expect(cluster.viewCounts == [1])
         cluster.advance(.seconds(1))
         #expect(cluster.viewCounts == [0])
-        #expect(cluster.ask(.heldPartitions, of: view) == .closed)
+        #expect(cluster.ask(.storedPartitions, of: view) == .closed)
     }
 
     @Test func aViewClosesBeforeTheDiskIsFull() throws {

@@ -70,9 +70,9 @@ struct BucketLeavesTests {
             let name = names[Int(random.below(2_000))]
             // It grows at first, and shrinks in the end.
             if random.below(12_000) > step {
-                if twin.names.insert(name).inserted { index.onChange(name, lives: true) }
+                if twin.names.insert(name).inserted { index.onChange(name, isLive: true) }
             } else if twin.names.remove(name) != nil {
-                index.onChange(name, lives: false)
+                index.onChange(name, isLive: false)
             }
             if step % 1_000 == 0 {
                 let partition = Int(random.below(8))
@@ -86,11 +86,11 @@ struct BucketLeavesTests {
                 #expect(twin.missed(bucket, runs) == 0, "\(bucket) after step \(step)")
                 if isExact { #expect(width(runs, self.shape) == twin.leaves(bucket)) }
             }
-            #expect(index.countsHeld <= (countsMax + 1_024) * 8)
+            #expect(index.storedCounts <= (countsMax + 1_024) * 8)
         }
-        for name in twin.names { index.onChange(name, lives: false) }
-        #expect(index.countsHeld == 0, "nothing lives")
-        index.onChange(try name("later", 1), lives: true)
+        for name in twin.names { index.onChange(name, isLive: false) }
+        #expect(index.storedCounts == 0, "nothing lives")
+        index.onChange(try name("later", 1), isLive: true)
         #expect(width(everything(index, ByteBuffer(string: "later")), self.shape) == 1)
     }
 
@@ -109,7 +109,7 @@ struct BucketLeavesTests {
                 self.shape.partition(of: $0.token) == partition && self.shape.leaf(of: $0.token) > 300
             }
             if let late {
-                index.onChange(late, lives: true)
+                index.onChange(late, isLive: true)
                 twin.names.insert(late)
             }
             #expect(twin.missed(bucket, everything(index, bucket)) == 0)
@@ -125,9 +125,9 @@ struct BucketLeavesTests {
         var index = BucketLeaves(shape: self.shape)
         index.markEmpty()
         for round in 0..<5 {
-            for bucket in 0..<1_000 { index.onChange(try name("r\(round)-\(bucket)", 1), lives: true) }
+            for bucket in 0..<1_000 { index.onChange(try name("r\(round)-\(bucket)", 1), isLive: true) }
             #expect(width(everything(index, ByteBuffer(string: "r\(round)-7")), self.shape) == 1)
-            for bucket in 0..<1_000 { index.onChange(try name("r\(round)-\(bucket)", 1), lives: false) }
+            for bucket in 0..<1_000 { index.onChange(try name("r\(round)-\(bucket)", 1), isLive: false) }
         }
     }
 
@@ -136,8 +136,8 @@ struct BucketLeavesTests {
     private func sample() throws -> BucketLeaves {
         var index = BucketLeaves(shape: self.shape)
         index.markEmpty()
-        for key in 0..<3 { index.onChange(try name("carts", UInt64(key)), lives: true) }
-        index.onChange(try name("users", 9), lives: true)
+        for key in 0..<3 { index.onChange(try name("carts", UInt64(key)), isLive: true) }
+        index.onChange(try name("users", 9), isLive: true)
         return index
     }
 
@@ -185,8 +185,8 @@ struct BucketLeavesTests {
             }
             var index = BucketLeaves(shape: self.shape)
             try? index.read(damaged) { UInt64($0) }
-            index.onChange(try name("carts", 1), lives: false)
-            index.onChange(try name("new", 1), lives: true)
+            index.onChange(try name("carts", 1), isLive: false)
+            index.onChange(try name("new", 1), isLive: true)
             _ = everything(index, ByteBuffer(string: "carts"), leavesMax: 1_000)
         }
     }

@@ -68,7 +68,7 @@ import Testing
     @Test func aLimitedNumberOfQuestionsWaitsForTheLog() throws {
         var log = self.log()
         _ = self.turn(&log)
-        for tag in 0..<300 { log.hold(self.question(UInt64(tag))) }
+        for tag in 0..<300 { log.delay(self.question(UInt64(tag))) }
         try log.checkInvariants(turnsInFlight: 1, trimsInFlight: 0)
         let tags = log.endTurn(epoch: 1).map(\.tag)
         #expect(tags == Array(0..<UInt64(ChangeLogState.questionsMax)))
@@ -124,7 +124,7 @@ import Testing
     @Test func recountFindsALostRequestAndAStrandedQuestion() {
         var log = self.log()
         #expect(throws: InvariantViolation.self) { try log.checkInvariants(turnsInFlight: 0, trimsInFlight: 1) }
-        log.hold(self.question(1))
+        log.delay(self.question(1))
         #expect(throws: InvariantViolation.self) { try log.checkInvariants(turnsInFlight: 0, trimsInFlight: 0) }
         log = self.log()
         _ = self.turn(&log)

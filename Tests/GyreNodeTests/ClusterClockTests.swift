@@ -72,7 +72,7 @@ import Testing
         let now = clock.read(self.now(0, after: 20))
         clock.hear(of: self.node(2), wall: now.wall, hybrid: .zero, at: now)
         #expect(clock.newDifferences() == [ClusterClock.Difference(node: self.node(2), milliseconds: nil)])
-        #expect(self.clock([-30, 0, 0]).ownDifference == -30_000)
+        #expect(self.clock([-30, 0, 0]).localDifference == -30_000)
     }
 
     /// News that was long on its way makes a clock seem behind.
@@ -84,7 +84,7 @@ import Testing
                 of: self.node(number), wall: WallTime(milliseconds: self.now(10, after: 20).wall.milliseconds - 700),
                 hybrid: .zero, delay: .unknown, at: now)
         }
-        #expect(clock.ownDifference == -9_999)
+        #expect(clock.localDifference == -9_999)
     }
 
     /// The reading of a peer's clock, in milliseconds ahead of the true time.
@@ -133,9 +133,9 @@ import Testing
 
     @Test func whoeverIsNoMemberAnyMoreIsForgotten() {
         var clock = self.clock([0, 30, 30])
-        #expect(clock.ownDifference == -30_000)
+        #expect(clock.localDifference == -30_000)
         clock.forget { $0 != self.node(0) }
-        #expect(clock.ownDifference == 0)
+        #expect(clock.localDifference == 0)
     }
 
     /// Seconds that each known clock is off, the number of voters, and what the first node concludes.

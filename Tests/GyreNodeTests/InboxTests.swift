@@ -31,7 +31,7 @@ import Testing
     private mutating func holdHead(for segment: ObjectName) throws {
         _ = try self.receive(1, count: 1)
         let item = self.inbox.takeQueued()
-        self.inbox.hold(try #require(item), for: [segment], until: self.time(5_000))
+        self.inbox.delay(try #require(item), for: [segment], until: self.time(5_000))
     }
 
     /// The segments that each released head still lacks.

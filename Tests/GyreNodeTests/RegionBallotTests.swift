@@ -76,7 +76,7 @@ import Testing
         let hello = LinkHello(
             node: Self.remoteNode, region: Self.remoteRegion, table: [], invites: "", partitions: 16,
             format: UInt64(FormatVersion.newest.rawValue), diskFormat: UInt64(FormatVersion.regions.rawValue),
-            access: "", lives: [], tieBreaker: 1)
+            access: "", incarnations: [], tieBreaker: 1)
         cluster.deliver(0, .link(.opened(Self.connection, dialled: nil)))
         self.receive(.hello(hello), in: cluster)
     }

@@ -39,7 +39,7 @@ struct RegionDocumentTests {
     @Test func aNodeReadsItAndWritesItWithOneMoreLife() throws {
         let cluster = try self.cluster(with: Self.golden)
         let (test, floor) = (cluster.nodes[0], cluster.nodes[0].disk.engine.recovered.counterFloor)
-        let life = NodeLife(number: StableHash.xxh3(floor, seed: cluster.now.wall.milliseconds), floor: floor)
+        let life = NodeIncarnation(number: StableHash.xxh3(floor, seed: cluster.now.wall.milliseconds), floor: floor)
         try cluster.restart(0)
         cluster.advance(.milliseconds(100))
         let (region, links) = (test.node.regionName, test.node.linkFigures)

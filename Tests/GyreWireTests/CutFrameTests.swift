@@ -58,7 +58,7 @@ import Testing
         try self.expect(request: .view(4, .close), view, [2])
         try self.expect(request: .view(4, .compare(partition: 5, .root(6))), view, [3], self.u32(5), [1], self.u64(6))
         try self.expect(request: .view(4, .transactions(after: ByteBuffer(string: "a"))), view, [4, 1, 1, 0x61])
-        try self.expect(request: .view(4, .heldPartitions), view, [5])
+        try self.expect(request: .view(4, .storedPartitions), view, [5])
         try self.expect(request: .view(4, .hintedPartitions(after: self.node)), view, [6, 1], self.u64(9))
         try self.expect(
             request: .view(4, .hints(partition: 5, target: self.node, after: name)), view, [7], self.u32(5),
@@ -100,6 +100,6 @@ import Testing
     @Test func aCutNeedsThePermissionOfAComparison() {
         let needed = AdminRequest.compare(partition: 0, .root(0)).accessNeed
         #expect(AdminRequest.cut(.take(limitMilliseconds: 50, excluded: [])).accessNeed == needed)
-        #expect(AdminRequest.relay(self.node, .cut(.view(4, .heldPartitions))).accessNeed == needed)
+        #expect(AdminRequest.relay(self.node, .cut(.view(4, .storedPartitions))).accessNeed == needed)
     }
 }

@@ -33,7 +33,7 @@ struct RegionFormatTests {
         let table = "01 07 026575 00 01 03683a31 02 01 \(Self.nodeBytes)"
         let hello = LinkHello(
             node: Self.node, region: 7, table: [region], invites: "us", partitions: 64, format: 17, diskFormat: 16,
-            access: "on", lives: [NodeLife(number: 3, floor: 4)], tieBreaker: 5)
+            access: "on", incarnations: [NodeIncarnation(number: 3, floor: 4)], tieBreaker: 5)
         let owner = RingMember(node: Self.node, place: Self.node, weight: 1, zone: "z")
         let view = RegionView(
             hash: 6, ring: RingState(version: 5, base: [owner], next: nil, replicas: 3),

@@ -91,7 +91,7 @@ struct JournalRunTests {
                     .endings(one.tag(), .tombstones(from: Token(rawValue: 0), countMax: 9))
                 ]).first
             else { return #expect(Bool(false)) }
-            #expect(page.entries.map(\.lives) == [false])
+            #expect(page.entries.map(\.isLive) == [false])
         }
     }
 

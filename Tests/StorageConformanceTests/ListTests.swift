@@ -128,18 +128,18 @@ struct ListTests {
             Issue.record("refused")
             return
         }
-        #expect(change?.before == .absent && change?.after == digest && change?.life == .begun)
+        #expect(change?.before == .absent && change?.after == digest && change?.existence == .begun)
         guard case .updated(_, let next, _, let second) = try store.put(name, Sample.version(2, "w")) else { return }
-        #expect(second?.before == .record(digest) && second?.after == next && second?.life == .same)
+        #expect(second?.before == .record(digest) && second?.after == next && second?.existence == .same)
         guard case .merged(_, _, let third) = try store.merge(name, first) else { return }
         #expect(third == nil, "an older record changes nothing")
         try store.corrupt(name)
         guard case .merged(let healed, _, let fourth) = try store.heal(name, first) else { return }
-        #expect(fourth?.before == .unreadable && fourth?.after == healed && fourth?.life == .begun)
-        for life in [RecordChange.Life.ended, nil] {
+        #expect(fourth?.before == .unreadable && fourth?.after == healed && fourth?.existence == .begun)
+        for existence in [RecordChange.Existence.ended, nil] {
             let outcome = try store.commit([.update(store.tag(), name, .delete(seen: .overwrite))])[0]
             guard case .updated(_, _, _, let change) = outcome else { return }
-            #expect(change?.life == life, "a delete ends a life once")
+            #expect(change?.existence == existence, "a delete ends a life once")
         }
     }
 

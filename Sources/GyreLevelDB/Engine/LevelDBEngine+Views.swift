@@ -26,7 +26,7 @@ extension LevelDBEngine {
             return .closed
         case .list(let range): return .page(try self.list(range, in: view))
         case .read(let names, let bytesMax): return .page(try self.read(names, bytesMax: bytesMax, in: view))
-        case .heldPartitions(let count): return .partitions(self.partitions(of: nil, count: count, in: view))
+        case .storedPartitions(let count): return .partitions(self.partitions(of: nil, count: count, in: view))
         case .hintedPartitions(let after, let count):
             guard let target = self.hintTarget(after: after, in: view) else {
                 var none = ViewPartitions(partitionCount: count)

@@ -35,9 +35,9 @@ package final class StorageThreads: Sendable {
     package let engine: LevelDBEngine
     private let writes = Mailbox()
     private let reads = Mailbox()
-    private let longWrites = Handoff()
-    private let longReads = Handoff()
-    private let viewReads = Handoff()
+    private let longWrites = RequestQueue()
+    private let longReads = RequestQueue()
+    private let viewReads = RequestQueue()
     /// Signaled when the writer has committed a `LongWrite`, or has ended.
     private let longWriteEnded = DispatchSemaphore(value: 0)
     /// Nothing is put in; closing it ends the thread that keeps space.
@@ -310,7 +310,7 @@ package final class StorageThreads: Sendable {
                         if outcome == nil { outcome = try self.outcome(of: request, &scratch, bytesMax: bytesMax) }
                         start += 1
                         guard let outcome else {
-                            self.handoff(for: request).append(request)
+                            self.queue(for: request).append(request)
                             continue
                         }
                         if case .record(let record, _) = outcome { bytes += record.readableBytes }
@@ -326,7 +326,7 @@ package final class StorageThreads: Sendable {
     }
 
     /// A backup has its own thread, so that it delays neither short nor long reads of clients.
-    private func handoff(for request: StorageRequest) -> Handoff {
+    private func queue(for request: StorageRequest) -> RequestQueue {
         if case .view = request { self.viewReads } else { self.longReads }
     }
 
@@ -363,7 +363,7 @@ package final class StorageThreads: Sendable {
             switch request {
             // Writes are paused until the view is open, so this must not wait behind the reads of another backup.
             case .open, .close: break
-            case .list, .read, .heldPartitions, .hintedPartitions, .transactions: if bytesMax < .max { return nil }
+            case .list, .read, .storedPartitions, .hintedPartitions, .transactions: if bytesMax < .max { return nil }
             }
             return .viewed(try self.engine.outcome(of: request, view: number))
         case .figures:
@@ -377,11 +377,11 @@ package final class StorageThreads: Sendable {
     // MARK: - On the threads for long reads and for views
 
     /// Each read starts from the beginning, so it sees the store as it is now and not as the reader found it.
-    private func serve(_ handoff: Handoff) {
+    private func serve(_ queue: RequestQueue) {
         _ = nice(Self.longNice)
         var scratch = ByteBuffer()
         do throws(StorageFailure) {
-            while let request = handoff.take(), !self.hasFailed.load(ordering: .relaxed) {
+            while let request = queue.take(), !self.hasFailed.load(ordering: .relaxed) {
                 guard let outcome = try self.outcome(of: request, &scratch, bytesMax: .max) else {
                     preconditionFailure("a read without a limit has exceeded it")
                 }

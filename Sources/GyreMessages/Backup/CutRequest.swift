@@ -20,7 +20,7 @@ package enum ViewQuestion: Hashable, Sendable {
     /// The records of transactions that follow a key. Answered by `transactions`.
     case transactions(after: ByteBuffer?)
     /// The partitions that have objects. Answered by `partitions`.
-    case heldPartitions
+    case storedPartitions
     /// The next node for which hints are stored, and the partitions of these hints. Answered by `partitions`.
     case hintedPartitions(after: NodeID?)
     /// A page of the hints for `target`. Answered by `compared` with `objects`.

@@ -3,7 +3,7 @@ package import GyreCausality
 package import GyreRing
 
 /// One run of a node, and the ceiling of dots that its disk had at the start.
-package struct NodeLife: Field, Hashable, Sendable {
+package struct NodeIncarnation: Field, Hashable, Sendable {
     package var number: UInt64
     package var floor: UInt64
 
@@ -35,31 +35,31 @@ package struct LinkHello: Field, Hashable, Sendable {
     /// The text of its `LinkAccess`.
     package var access: String
     /// The last ones, this one at the end.
-    package var lives: [NodeLife]
+    package var incarnations: [NodeIncarnation]
     /// Decides which of two connections between the same nodes stays.
     package var tieBreaker: UInt64
 
     /// Joins the parts.
     package init(
         node: NodeID, region: UInt64, table: [RegionRecord], invites: String, partitions: UInt64, format: UInt64,
-        diskFormat: UInt64, access: String, lives: [NodeLife], tieBreaker: UInt64
+        diskFormat: UInt64, access: String, incarnations: [NodeIncarnation], tieBreaker: UInt64
     ) {
         (self.node, self.region, self.table, self.invites) = (node, region, table, invites)
         (self.partitions, self.format, self.diskFormat, self.access) = (partitions, format, diskFormat, access)
-        (self.lives, self.tieBreaker) = (lives, tieBreaker)
+        (self.incarnations, self.tieBreaker) = (incarnations, tieBreaker)
     }
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(
             self.node, self.region, self.table, self.invites, self.partitions, self.format, self.diskFormat,
-            self.access, self.lives, self.tieBreaker)
+            self.access, self.incarnations, self.tieBreaker)
     }
 
     package init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(
             node: reader.read(), region: reader.read(), table: reader.read(), invites: reader.read(),
             partitions: reader.read(), format: reader.read(), diskFormat: reader.read(), access: reader.read(),
-            lives: reader.read(), tieBreaker: reader.read())
+            incarnations: reader.read(), tieBreaker: reader.read())
     }
 }
 

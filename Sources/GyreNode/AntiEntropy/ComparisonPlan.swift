@@ -73,7 +73,7 @@ struct ComparisonPlan {
     /// Whether what the node's rebuild brings back counts as this repair's too.
     var countsRebuild = false
     /// Trees that are still being built are waited for until then.
-    let patientUntil: Instant
+    let retryUntil: Instant
     /// Nodes that cannot be reached are waited for until then.
     var absenceUntil = Instant.start
     /// Nothing is begun before this, after a tree was found unbuilt.
@@ -117,7 +117,7 @@ struct RepairRun {
     /// The most repairs remembered.
     static let runsMax = 16
     /// A node that says nothing for so long is asked again: it may have been restarted, or its last words were lost.
-    static let patience = TimeSpan.seconds(2)
+    static let reminderInterval = TimeSpan.seconds(2)
     /// A node that cannot be reached is waited for as long as it takes to notice that one is back: people start a repair right
     /// after they have started the node that needs it.
     static let absence = TimeSpan.seconds(3)

@@ -37,7 +37,7 @@ package struct ExchangeOptions: Sendable {
     /// Exchanges pause for nine tenths of each second while clients wait longer than this on average.
     package var yieldAbove = TimeSpan.milliseconds(20)
     /// How long a repair waits for trees that are still being built.
-    package var buildPatience = TimeSpan.seconds(120)
+    package var buildTimeout = TimeSpan.seconds(120)
 
     /// The defaults.
     package init() {}
@@ -79,7 +79,7 @@ struct ExchangeOperation {
     var leavesAsked: UInt32 = 0
     var deadline: Instant
     /// A step that waits until clients are served well again or bytes may be sent again.
-    var held: ExchangeMachine.Step?
+    var delayedStep: ExchangeMachine.Step?
 
     /// Objects that differ, of the page being dealt with: to be fetched, and to be sent.
     var pull: [ObjectName] = []

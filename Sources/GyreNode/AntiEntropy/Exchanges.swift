@@ -22,9 +22,9 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
     /// The requests of other nodes that wait for the throttle, oldest first; at most `ExchangeOptions.servedMax`.
     private var delayedPages: [DelayedPage] = []
 
-    init(life: UInt64, options: ExchangeOptions) {
-        self.led = SlotTable(kind: .exchange, life: life)
-        self.served = SlotTable(kind: .served, life: life)
+    init(incarnation: UInt64, options: ExchangeOptions) {
+        self.led = SlotTable(kind: .exchange, incarnation: incarnation)
+        self.served = SlotTable(kind: .served, incarnation: incarnation)
         self.budget = options.bytesPerSecond / 10
     }
 
@@ -104,7 +104,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             self.ask(index, .leaves(mask: mask), &host)
         case .list, .copy:
             if self.mustWait(index, step, host) {
-                self.led[index].held = step
+                self.led[index].delayedStep = step
                 self.led[index].deadline = .distantFuture
             } else {
                 self.fetchPage(index, step, &host)
@@ -172,7 +172,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
     }
 
     private func fetchPage(_ index: Int, _ step: ExchangeMachine.Step, _ host: inout Host) {
-        self.led[index].held = nil
+        self.led[index].delayedStep = nil
         self.led[index].hasBegunListing = true
         self.led[index].deadline = host.now.instant.advanced(by: host.options.exchange.timeout)
         if case .copy(let listing) = step {
@@ -282,7 +282,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         let next =
             isStuck
             ? self.led[index].machine.onFailure()
-            : self.led[index].machine.onOwnKeys(
+            : self.led[index].machine.onLocalKeys(
                 KeyPage(
                     entries: entries.map { KeyEntry(name: $0.name, digest: $0.digest) }, complete: page.isComplete))
         self.follow(index, next, &host)
@@ -491,10 +491,10 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         guard self.led.count > 0 else { return }
         var found: [Int] = []
         let mayGoOn = !self.mustYield(host)
-        self.led.indices(into: &found) { now.instant >= $0.deadline || (mayGoOn && $0.held != nil) }
+        self.led.indices(into: &found) { now.instant >= $0.deadline || (mayGoOn && $0.delayedStep != nil) }
         for index in found {
-            if let held = self.led[index].held {
-                if !self.mustWait(index, held, host) { self.fetchPage(index, held, &host) }
+            if let delayedStep = self.led[index].delayedStep {
+                if !self.mustWait(index, delayedStep, host) { self.fetchPage(index, delayedStep, &host) }
             } else {
                 let next = self.led[index].machine.onFailure(.noAnswer)
                 self.follow(index, next, &host)
@@ -756,7 +756,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         let perSecond = host.options.exchange.bytesPerSecond * pace / 100
         if pace < 100 {
             var isAtWork = false
-            self.led.visit { if $0.held == nil { isAtWork = true } }
+            self.led.visit { if $0.delayedStep == nil { isAtWork = true } }
             let least = min(self.budget, -perSecond * ExchangeOptions.restSecondsMax)
             if isAtWork { self.budget = max(least, self.budget - usual) }
         }

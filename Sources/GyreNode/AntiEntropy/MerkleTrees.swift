@@ -72,7 +72,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     /// Follows a change of a record. Changes must be applied in the order in which the store made them.
     func apply(_ change: RecordChange, of name: ObjectName) {
-        if change.life != .same { self.buckets.onChange(name, lives: change.life == .begun) }
+        if change.existence != .same { self.buckets.onChange(name, isLive: change.existence == .begun) }
         switch change.before {
         case .absent: self.forest.onChange(name.token, old: nil, new: change.after.rawValue)
         case .record(let old): self.forest.onChange(name.token, old: old.rawValue, new: change.after.rawValue)
@@ -171,7 +171,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
             } else {
                 host.beginHeal(entry.name)
             }
-            if entry.lives { living.append(entry.name) }
+            if entry.isLive { living.append(entry.name) }
         }
         let corrected = self.take(scan, leaves: leaves, objects, living: living, at: host.now.instant)
         host.counters.leavesCorrected += UInt64(corrected)

@@ -224,7 +224,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         else { return }
         var part = ComparisonPlan(
             purpose: .repair(request), coordinator: coordinator, pairs: [],
-            patientUntil: host.now.instant.advanced(by: host.options.exchange.buildPatience))
+            retryUntil: host.now.instant.advanced(by: host.options.exchange.buildTimeout))
         part.absenceUntil = host.now.instant.advanced(by: RepairRun.absence)
         let wanted = request.partition.map { Int($0)..<Int($0) + 1 } ?? 0..<host.options.partitionCount
         for partition in wanted.clamped(to: 0..<host.options.partitionCount) {
@@ -298,7 +298,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
             for part in self.runs[run].parts.indices {
                 let known = self.runs[run].parts[part]
                 guard !known.isOver, known.node != host.me, host.isReachable(known.node),
-                    host.now.instant.since(known.heardAt) > RepairRun.patience
+                    host.now.instant.since(known.heardAt) > RepairRun.reminderInterval
                 else { continue }
                 self.runs[run].parts[part].heardAt = host.now.instant
                 host.send(known.node, .repair(.start(self.runs[run].request)))
@@ -346,7 +346,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     /// A tree is not built yet: the comparison is tried again later, as long as patience lasts.
     private func postpone(_ index: Int, _ pair: (partition: Int, peer: NodeID), _ host: inout Host) {
-        if host.now.instant < self.plans[index].patientUntil {
+        if host.now.instant < self.plans[index].retryUntil {
             self.plans[index].pairs.insert(pair, at: 0)
             self.plans[index].retryAt = host.now.instant.advanced(by: ComparisonPlan.retryPause)
         } else {
@@ -466,7 +466,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         } else {
             index = self.plans.count
             self.plans.append(
-                ComparisonPlan(purpose: .rebuild, coordinator: host.me, pairs: [], patientUntil: .distantFuture))
+                ComparisonPlan(purpose: .rebuild, coordinator: host.me, pairs: [], retryUntil: .distantFuture))
         }
         let ownersMost = waiting.values.map(\.count).max() ?? 0
         self.plans[index].pairs = ComparisonPlan.pairs(waiting, ownersMost: ownersMost)
@@ -505,7 +505,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     /// Whether a part is over; one that counts the rebuild as well waits for what of that can go on, as long as patience lasts.
     private func isFinished(_ part: ComparisonPlan, _ host: borrowing Host) -> Bool {
-        guard part.isOver, part.countsRebuild, self.mustRebuild, host.now.instant < part.patientUntil,
+        guard part.isOver, part.countsRebuild, self.mustRebuild, host.now.instant < part.retryUntil,
             let rebuild = self.plans.first(where: { $0.purpose == .rebuild })
         else { return part.isOver }
         return rebuild.active == 0 && !rebuild.pairs.contains { host.isReachable($0.peer) }

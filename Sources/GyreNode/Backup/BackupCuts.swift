@@ -33,13 +33,13 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
     private var hold: ReplyHold?
     /// The replies that wait for the end of the hold, in their original order. `NodeOptions.inFlightMax` limits them.
     private var heldReplies: [StorageReply] = []
-    private var inbox: [OwnCutMessage] = []
+    private var inbox: [LocalCutMessage] = []
     private var readsInFlight = 0
     private var lastNumber: UInt64
     /// Whether the node must call `finishWork` at the end of the step.
     private(set) var hasWork = false
 
-    init(life: UInt64) { self.lastNumber = life }
+    init(incarnation: UInt64) { self.lastNumber = incarnation }
 
     var openViewCount: Int { self.views.count }
     var isHolding: Bool { self.hold != nil }
@@ -106,7 +106,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
 
     private func sendCut(_ message: CutMessage, _ attempt: UInt64, to node: NodeID, _ host: inout Host) {
         guard node == host.me else { return host.send(node, .cut(attempt: attempt, message)) }
-        self.inbox.append(OwnCutMessage(attempt: attempt, message: message))
+        self.inbox.append(LocalCutMessage(attempt: attempt, message: message))
         self.hasWork = true
     }
 
@@ -322,7 +322,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         case .transactions(let after):
             request = .transactions(
                 after: after, countMax: ExchangeQuestion.objectsMax, bytesMax: host.options.exchange.batchBytesMax)
-        case .heldPartitions: request = .heldPartitions(partitionCount: shape.partitionCount)
+        case .storedPartitions: request = .storedPartitions(partitionCount: shape.partitionCount)
         case .hintedPartitions(let after):
             request = .hintedPartitions(after: after, partitionCount: shape.partitionCount)
         case .hints(let partition, let node, let after):

@@ -16,7 +16,7 @@ struct CutAttempt {
     /// The most attempts that a node coordinates at a time.
     static let countMax = 4
     /// How long the answers to a probe or a release may take.
-    static let patience = TimeSpan.seconds(2)
+    static let timeout = TimeSpan.seconds(2)
     /// How often a probe is sent to members that have not answered it.
     static let probeInterval = TimeSpan.milliseconds(100)
 
@@ -43,7 +43,7 @@ struct CutAttempt {
         self.target = target
         self.ring = ring
         self.limitMilliseconds = limitMilliseconds
-        self.deadline = now.advanced(by: Self.patience)
+        self.deadline = now.advanced(by: Self.timeout)
         self.members = members
         self.waiting = members
         self.report.absent = absent
@@ -94,7 +94,7 @@ struct CutAttempt {
         self.report.takenMilliseconds = now.wall.milliseconds
         self.phase = .releasing
         self.waiting = self.report.views.map(\.node)
-        self.deadline = now.instant.advanced(by: Self.patience)
+        self.deadline = now.instant.advanced(by: Self.timeout)
     }
 
     /// Ends the attempt. A member that has not confirmed its hold may have resumed early.

@@ -47,7 +47,7 @@ struct ReplyHold {
 }
 
 /// A message about a cut that a node has sent to itself.
-struct OwnCutMessage {
+struct LocalCutMessage {
     let attempt: UInt64
     let message: CutMessage
 }

@@ -30,10 +30,10 @@ struct BallotCounter {
     /// A new ballot must exceed this, because the tombstone of a write with this ballot may have been removed.
     private var tombstoneFloor = WriteBallot.zero
 
-    /// `document` is what `lease` returned last in an earlier life. `life` identifies this life of this node.
-    init(document: ByteBuffer?, life: UInt64, at now: Instant) {
+    /// `document` is what `lease` returned last in an earlier life. `incarnation` identifies this life of this node.
+    init(document: ByteBuffer?, incarnation: UInt64, at now: Instant) {
         let ceiling = document.flatMap { $0.getInteger(at: $0.readerIndex, as: UInt64.self) } ?? 0
-        self.proposer = life & ~1
+        self.proposer = incarnation & ~1
         self.anchor = ceiling
         self.anchoredAt = now
         self.ceiling = ceiling

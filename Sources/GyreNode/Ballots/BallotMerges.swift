@@ -88,7 +88,7 @@ extension Node {
         if promise?.current?.ballot == merge.ballot.first {
             return self.write(merge, isProposal: isProposal, isBelowPromise: false)
         }
-        if promise?.current != nil || self.isPrepared(merge.name) { return self.holdBack(merge) }
+        if promise?.current != nil || self.isPrepared(merge.name) { return self.delay(merge) }
 
         var promised = promise?.earlier.first ?? .zero
         switch merge.standing {
@@ -106,7 +106,7 @@ extension Node {
     }
 
     /// Whether the merge with this tag waits for the lock of its key or for a verification, and not for the disk.
-    func isHeldBack(_ tag: UInt64, of name: ObjectName?) -> Bool {
+    func isDelayed(_ tag: UInt64, of name: ObjectName?) -> Bool {
         guard let name else { return false }
         let verifications = self.ballots.verifications
         return self.ballots.promises[name]?.merges.contains { $0.tag.rawValue == tag } ?? false
@@ -128,7 +128,7 @@ extension Node {
         !self.transactions.parts.isEmpty && (self.locks.grants.holder(of: name)?.phase ?? .locking) != .locking
     }
 
-    private mutating func holdBack(_ merge: BallotMerge) {
+    private mutating func delay(_ merge: BallotMerge) {
         guard (self.ballots.promises[merge.name]?.merges.count ?? 0) < BallotMerge.waitingMax else {
             return self.ballots.deferred.append(.storage(merge.tag.rawValue, .prepared))
         }

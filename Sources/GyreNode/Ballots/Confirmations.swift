@@ -48,7 +48,7 @@ extension Node {
         }
         let tag = self.locks.tag(index)
         let depth: PromiseRequest.Depth =
-            whole ? self.locks[index].wish.after.map { .tail(after: $0) } ?? .record : .digest
+            whole ? self.locks[index].readOptions.after.map { .tail(after: $0) } ?? .record : .digest
         let request = PromiseRequest(
             tag: tag, name: self.locks[index].name, ballot: ballot,
             grant: grant ?? .held(self.locks[index].purpose.transaction?.id.number ?? tag), depth: depth,
@@ -70,14 +70,14 @@ extension Node {
     /// An owner cannot read the key or store its confirmation.
     mutating func onLockRefused(by node: NodeID, _ tag: UInt64) {
         guard let index = self.locks.index(of: tag) else { return }
-        if self.locks[index].strict?.confirming == nil { return self.onHeld(from: node, tag, .overloaded) }
+        if self.locks[index].strict?.confirming == nil { return self.onLockedReadReply(from: node, tag, .overloaded) }
         self.onConfirmed(index, by: node, .overloaded)
     }
 
     /// Makes sure that all owners of the lock store `record`, which is the merge of their answers. Returns true if they
     /// do. Otherwise the lock continues when they have answered again.
     mutating func isConfirmed(
-        _ index: Int, _ record: ByteBuffer, stale: [(node: NodeID, held: ByteBuffer)]
+        _ index: Int, _ record: ByteBuffer, stale: [(node: NodeID, stored: ByteBuffer)]
     ) -> Bool {
         guard let strict = self.locks[index].strict, let ballot = strict.ballot else { return true }
         if let confirmed = strict.confirming {
@@ -98,7 +98,7 @@ extension Node {
             return false
         }
         var record = record
-        var needsBallot = stale.contains { Siblings.ballot(of: strict.cluster, in: $0.held) != stored }
+        var needsBallot = stale.contains { Siblings.ballot(of: strict.cluster, in: $0.stored) != stored }
         if case .verify(let copy) = self.locks[index].purpose, stored < Siblings.ballot(of: strict.cluster, in: copy) {
             // A ballot cannot be stored without a record, so the copy takes effect if the owners have none.
             if record.readableBytes == 0, !Siblings.isTail(copy) { record = copy }
@@ -118,7 +118,7 @@ extension Node {
             self.endLock(index, .failed(.conflict))
             return false
         }
-        if !needsBallot, stale.allSatisfy({ (try? Siblings(encoded: $0.held))?.agrees(with: siblings) ?? false }) {
+        if !needsBallot, stale.allSatisfy({ (try? Siblings(encoded: $0.stored))?.agrees(with: siblings) ?? false }) {
             return true
         }
         // A `SET` replaces whatever the owners have, and its ballot drops what it does not cover.
@@ -133,16 +133,16 @@ extension Node {
     }
 
     private mutating func confirm(
-        _ index: Int, _ siblings: Siblings, isProposal: Bool, stale: [(node: NodeID, held: ByteBuffer)]
+        _ index: Int, _ siblings: Siblings, isProposal: Bool, stale: [(node: NodeID, stored: ByteBuffer)]
     ) {
         let name = self.locks[index].name
         let record = siblings.encoded
         // Storing takes longer than reading, and a long journal takes its time.
         self.locks[index].rounds = max(self.locks[index].rounds, 3)
-        let behind = siblings.hasTail ? stale.filter { !RecordRules.fits(record, onto: $0.held, name: name) } : []
+        let behind = siblings.hasTail ? stale.filter { !RecordRules.fits(record, onto: $0.stored, name: name) } : []
         guard behind.isEmpty else {
             self.locks[index].allowTransfer(of: record, at: self.now.instant)
-            self.locks[index].wish.widen(toReach: behind.map(\.held), of: siblings)
+            self.locks[index].readOptions.widen(toReach: behind.map(\.stored), of: siblings)
             return self.readAgain(index)
         }
         if isProposal, self.locks[index].strict?.isFirm == false {
@@ -158,7 +158,7 @@ extension Node {
         let tag = self.locks.tag(index)
         let dots = siblings.versions.map(\.dot)
         var keepsVersions =
-            isProposal && stale.allSatisfy { ((try? Siblings(encoded: $0.held))?.versions ?? []).map(\.dot) == dots }
+            isProposal && stale.allSatisfy { ((try? Siblings(encoded: $0.stored))?.versions ?? []).map(\.dot) == dots }
         if case .verify = self.locks[index].purpose { keepsVersions = false }
         let role: RecordRole = keepsVersions ? .reaffirmation : .confirmation
         for node in self.locks[index].replicas.readers where self.locks[index].replicas.hasRead(node) {

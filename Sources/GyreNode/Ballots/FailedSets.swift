@@ -54,7 +54,7 @@ extension Node {
     mutating func closeFailedSets() {
         for name in self.ballots.failedSets.takeBatch(at: self.now.instant) {
             if self.usesBallots(in: name.bucket) {
-                self.beginBackgroundLock(.closePromises, self.nextOwnRequest(), name, .nobody, timeout: Self.waitMost)
+                self.beginBackgroundLock(.closePromises, self.nextLocalRequest(), name, .nobody, timeout: Self.waitMost)
             } else {
                 self.ballots.failedSets.remove(name)
             }

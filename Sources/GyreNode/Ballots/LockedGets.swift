@@ -26,7 +26,7 @@ extension Node {
         {
             return self.locks[index].followers.append(target)
         }
-        let id = self.nextOwnRequest()
+        let id = self.nextLocalRequest()
         self.ballots.sharedGets[get.name] = SharedGet(id: id, request: get)
         self.beginLock(
             id, get, for: .strictGet(digests: digests), target, timeout: deadline.since(self.now.instant),

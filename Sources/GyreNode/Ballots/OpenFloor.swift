@@ -47,7 +47,7 @@ extension Node {
         guard !waiting.isEmpty, self.options.trees.isOn, self.options.exchange.comparesMissedWrites else { return }
         let pairs = ComparisonPlan.pairs(waiting, ownersMost: waiting.values.map(\.count).max() ?? 0)
         self.repairs.add(
-            ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: pairs, patientUntil: .distantFuture))
+            ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: pairs, retryUntil: .distantFuture))
     }
 
     /// This node has merged all records of strict keys that one owner had in a partition.

@@ -78,10 +78,10 @@ extension Node {
 
     /// Whether a strict get would report an expiry that a write, which its replicas have not shown, may undo.
     func mayRevive(_ record: ByteBuffer, after get: GetOperation) -> Bool {
-        guard get.strictRequest != nil, !get.wish.isRaw, let cluster = self.clusterID else { return false }
+        guard get.strictRequest != nil, !get.readOptions.isRaw, let cluster = self.clusterID else { return false }
         if Self.expires(record, after: get.readAt, by: self.now.wall) { return true }
         return get.promised > .zero && get.promised > Siblings.ballot(of: cluster, in: record)
-            && get.wish.reportsExpiry(in: record, at: self.now.wall)
+            && get.readOptions.reportsExpiry(in: record, at: self.now.wall)
     }
 
     /// Whether a version of the record expires within this interval.
@@ -96,7 +96,7 @@ extension LockOperation {
     /// Whether its read has to close an open promise, because no write under its ballot is expected to follow.
     func closesPromises(over record: ByteBuffer, at now: WallTime) -> Bool {
         switch self.purpose {
-        case .strictGet: return self.wish.reportsExpiry(in: record, at: now)
+        case .strictGet: return self.readOptions.reportsExpiry(in: record, at: now)
         case .closePromises: return true
         case .clear, .mergeSiblings, .verify: return false
         case .readModifyWrite(let expectsWrite), .transactionRead(_, _, let expectsWrite): return !expectsWrite

@@ -37,7 +37,7 @@ extension Node {
         guard Siblings.isTail(record), let cluster = self.locks[index].strict?.cluster,
             Siblings.ballot(of: cluster, in: record) != Siblings.ballot(of: cluster, in: copy)
         else { return self.endLock(index, .found(record: record)) }
-        self.locks[index].wish.after = nil
+        self.locks[index].readOptions.after = nil
         self.locks[index].rounds += 3
         self.chooseOthers(index, than: nil)
     }
@@ -67,13 +67,13 @@ extension Node {
             }
             self.counters.strictVerifications += 1
             self.ballots.verifications.running[tag] = merge
-            let id = self.nextOwnRequest()
+            let id = self.nextLocalRequest()
             self.beginBackgroundLock(.verify(merge.record), id, merge.name, .verification(tag), timeout: Self.waitMost)
         }
     }
 
     /// A name for a lock that no client has asked for.
-    mutating func nextOwnRequest() -> RequestID {
+    mutating func nextLocalRequest() -> RequestID {
         RequestID(client: self.me.rawValue, sequence: self.transactions.nextTag())
     }
 }

@@ -49,11 +49,11 @@ package struct BucketLeaves: Sendable {
     // MARK: - Changes
 
     /// A key came to life or died.
-    package mutating func onChange(_ name: ObjectName, lives: Bool) {
+    package mutating func onChange(_ name: ObjectName, isLive: Bool) {
         let partition = self.shape.partition(of: name.token)
         let leaf = self.shape.leaf(of: name.token)
         guard leaf < self.nextLeaves[partition] else { return }
-        if lives {
+        if isLive {
             self.add(leaf, of: partition, to: self.sets.setToGrow(name.bucket))
         } else {
             self.remove(leaf, of: partition, from: self.sets.set(of: name.bucket))
@@ -114,7 +114,7 @@ package struct BucketLeaves: Sendable {
     }
 
     /// How many counts are held in all, 4 bytes each.
-    package var countsHeld: Int { self.counts.reduce(0) { $0 + $1.count } }
+    package var storedCounts: Int { self.counts.reduce(0) { $0 + $1.count } }
 
     /// Runs of tokens from `first` to `last` outside which `bucket` has no living key, and where to go on behind them: they come from at
     /// most `leavesMax` leaves, where what is not known yet counts as one.

@@ -135,7 +135,7 @@ package struct ChangeLogState {
     }
 
     /// Keeps a question until the log is on. A question beyond `questionsMax` is dropped, and its reader times out.
-    package mutating func hold(_ question: FeedQuestion) {
+    package mutating func delay(_ question: FeedQuestion) {
         if self.waitingQuestions.count < Self.questionsMax { self.waitingQuestions.append(question) }
     }
 

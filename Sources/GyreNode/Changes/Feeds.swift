@@ -55,7 +55,7 @@ extension Node {
     mutating func readLog(_ question: FeedQuestion) {
         self.watch(for: self.options.regions.watchSpan)
         let log = self.changeLog
-        guard log.isOn else { return self.changeLog.hold(question) }
+        guard log.isOn else { return self.changeLog.delay(question) }
         guard let cursor = question.request.cursor, let position = log.resumePosition(of: cursor.places) else {
             return self.askLog(.read(from: .max, bytes: 0), .feed(question, from: nil))
         }

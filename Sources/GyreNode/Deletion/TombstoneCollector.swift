@@ -61,7 +61,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
     /// The tags of the reads that have seen a hint, and may still pass its record on.
     private var hintReaders: [UInt64] = []
 
-    init(life: UInt64) { self.number = life }
+    init(incarnation: UInt64) { self.number = incarnation }
 
     /// A hint was stored here, so this node cannot confirm a round whose marker it has already sent.
     func noteHintStored() { self.hintsMet &+= 1 }

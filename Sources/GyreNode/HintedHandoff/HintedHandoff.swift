@@ -49,9 +49,9 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     private var storedMissedNodes: [NodeID]
 
     /// Resumes the work that the disk records. `client` identifies the node's own writes in this incarnation.
-    init(_ recovered: RecoveredState, me: NodeID, partitionCount: Int, life: UInt64, client: UInt64) {
+    init(_ recovered: RecoveredState, me: NodeID, partitionCount: Int, incarnation: UInt64, client: UInt64) {
         self.targets = recovered.hints.map(\.target).sorted().map { HintTarget(node: $0) }
-        self.deliveries = SlotTable(kind: .delivery, life: life)
+        self.deliveries = SlotTable(kind: .delivery, incarnation: incarnation)
         self.catchUps = CatchUps(client: client)
         self.storedMissedNodes = recovered.missedWrites.map(MissedWrites.nodes(in:)) ?? []
         // Nodes begin at different partitions, or they would send the same records at the same time.

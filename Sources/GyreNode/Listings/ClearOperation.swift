@@ -10,7 +10,7 @@ struct ClearOperation {
     /// Deletes of one page under way at once.
     static let deletesMax = 128
     /// The share of the time after which an owner that is silent is left out.
-    static let patienceDivisor: Int64 = 4
+    static let roundTimeoutDivisor: Int64 = 4
 
     /// What it does at the time.
     enum Phase {

@@ -18,17 +18,17 @@ extension Node {
         if let failure = self.refusalToClear { return self.answer(target, .failed(failure)) }
         if case .peer = target {
             if let date { self.clocks.cluster.observe(date, at: self.now) }
-            return self.answer(target, .moment(self.ownMoment()))
+            return self.answer(target, .moment(self.localMoment()))
         }
         let tag = self.clears.insert(
             ClearOperation(
                 target: target, deadline: self.deadline(after: timeout),
-                phase: .fixing(self.ownMoment(), isDateFixed: false)))
+                phase: .fixing(self.localMoment(), isDateFixed: false)))
         self.askForMoments(tag)
     }
 
     /// What this node has written until now; what it writes later is dated later.
-    private mutating func ownMoment() -> Moment {
+    private mutating func localMoment() -> Moment {
         self.transactions.flushedAt = self.now.instant
         return Moment(unissued: self.unissuedDots(), date: self.clocks.cluster.date(at: self.now))
     }
@@ -136,8 +136,8 @@ extension Node {
         }
         var last = run.last
         if let end = request.end, end.first <= last { last = Token(rawValue: end.first.rawValue - 1) }
-        let patience = operation.deadline.since(self.now.instant) / ClearOperation.patienceDivisor
-        operation.phase = .listing(request, last: last, ends: self.now.instant.advanced(by: patience))
+        let roundTimeout = operation.deadline.since(self.now.instant) / ClearOperation.roundTimeoutDivisor
+        operation.phase = .listing(request, last: last, ends: self.now.instant.advanced(by: roundTimeout))
         operation.waiting = run.nodes
         operation.pages = []
         // A new tag each time, so that a late answer to an earlier question finds nothing.
@@ -177,11 +177,11 @@ extension Node {
         guard let next, !mayHideValues,
             let plan = self.planKeyCounts(of: request.bucket, in: next.first...last, keysWanted: 1, leftOut: leftOut)
         else { return self.endClear(index, .cleared(ClearedKeys(deleted: 0, next: next))) }
-        let patience = self.clears[index].deadline.since(self.now.instant) / ClearOperation.patienceDivisor
-        self.clears[index].phase = .counting(request, next: next, ends: self.now.instant.advanced(by: patience))
+        let roundTimeout = self.clears[index].deadline.since(self.now.instant) / ClearOperation.roundTimeoutDivisor
+        self.clears[index].phase = .counting(request, next: next, ends: self.now.instant.advanced(by: roundTimeout))
         self.clears[index].emptyPartitions = plan.empty
         let tag = self.clears.tag(index)
-        self.requestKeyCounts(of: request.bucket, from: plan.peers, tag: tag, timeout: patience)
+        self.requestKeyCounts(of: request.bucket, from: plan.peers, tag: tag, timeout: roundTimeout)
     }
 
     /// A node has answered the request for its key counts.

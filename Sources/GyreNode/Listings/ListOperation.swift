@@ -13,7 +13,7 @@ struct ListPage {
 struct ListFinding {
     let name: ObjectName
     /// Whether it has a value that has not expired.
-    let lives: Bool
+    let isLive: Bool
     /// The pages that name it, one bit each; there are two of each owner at most.
     let pages: UInt64
 
@@ -30,7 +30,7 @@ struct ListOperation {
     /// Bytes of names after which a page is answered although it is not full.
     static let bytesMax = 2 << 20
     /// The share of the client's time after which an owner that is silent is left out.
-    static let patienceDivisor: Int64 = 4
+    static let roundTimeoutDivisor: Int64 = 4
 
     let target: ReplyTarget
     let request: ListRequest
@@ -38,7 +38,7 @@ struct ListOperation {
     var needed = 1
     let deadline: Instant
     /// How long one round may take before those who are silent are left out.
-    let patience: TimeSpan
+    let roundTimeout: TimeSpan
     /// All groups before this one were looked at.
     var position: ListPosition
     /// What is to be shown, so far.
@@ -75,7 +75,7 @@ struct ListOperation {
         var questions: [(node: NodeID, ListQuestion)] = []
         for (index, page) in self.pages.enumerated() {
             var groups: [ListPosition] = []
-            for finding in findings where finding.lives && !finding.isNamed(by: index) {
+            for finding in findings where finding.isLive && !finding.isNamed(by: index) {
                 let group = ListPosition(of: finding.name.token)
                 guard groups.last != group else { continue }
                 guard groups.count < ListQuestion.entriesMax else {
@@ -107,7 +107,7 @@ struct ListOperation {
                 return false
             }
             group = here
-            if finding.lives { self.show(finding.name) }
+            if finding.isLive { self.show(finding.name) }
         }
         let bound = self.bound
         self.pages = []

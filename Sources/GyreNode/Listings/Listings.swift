@@ -20,10 +20,10 @@ extension Node {
             return self.answer(target, .failed(failure))
         }
         let time = min(max(timeout, .milliseconds(1)), self.options.timeoutMost)
-        let patience = time / ListOperation.patienceDivisor
+        let roundTimeout = time / ListOperation.roundTimeoutDivisor
         let operation = ListOperation(
             target: target, request: request, deadline: self.now.instant.advanced(by: time),
-            patience: patience, position: request.from, roundEnds: self.now.instant.advanced(by: patience))
+            roundTimeout: roundTimeout, position: request.from, roundEnds: self.now.instant.advanced(by: roundTimeout))
         self.nextRound(operation)
     }
 
@@ -70,7 +70,7 @@ extension Node {
         operation.waiting = run.nodes
         operation.pages = []
         operation.hasAskedAgain = false
-        operation.roundEnds = self.now.instant.advanced(by: operation.patience)
+        operation.roundEnds = self.now.instant.advanced(by: operation.roundTimeout)
         let question = ListQuestion(
             from: operation.position, last: run.last, bucket: operation.request.bucket,
             prefix: operation.request.prefix, scope: operation.request.bucket == nil ? .held : .living)
@@ -141,7 +141,7 @@ extension Node {
         }
         let isThrough = operation.take(findings)
         if isThrough { return self.endList(operation, next: nil) }
-        if findings.contains(where: \.lives) {
+        if findings.contains(where: \.isLive) {
             self.nextRound(operation)
         } else {
             self.continueAfterEmptyRound(operation)
@@ -162,9 +162,9 @@ extension Node {
         guard let plan else { return self.nextRound(operation) }
         operation.emptyPartitions = plan.empty
         // When this time is up, `expireLists` continues with the counts that have arrived.
-        operation.roundEnds = self.now.instant.advanced(by: operation.patience)
+        operation.roundEnds = self.now.instant.advanced(by: operation.roundTimeout)
         let tag = self.lists.insert(operation)
-        self.requestKeyCounts(of: bucket, from: plan.peers, tag: tag, timeout: operation.patience)
+        self.requestKeyCounts(of: bucket, from: plan.peers, tag: tag, timeout: operation.roundTimeout)
     }
 
     /// A node has answered the request for its key counts.
@@ -216,13 +216,13 @@ extension Node {
                 pages |= 1 << UInt64(entries[start].page)
                 start += 1
             }
-            let lives =
+            let isLive =
                 merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
                 ? Heads(merged.versions, at: self.now.wall).exists
                 : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
             // An expired value, or the end mark of a delete, would still win against an older value of another cluster.
-            let isShown = operation.target.isSurvey ? !merged.versions.isEmpty : lives
-            findings.append(ListFinding(name: name, lives: isShown, pages: pages))
+            let isShown = operation.target.isSurvey ? !merged.versions.isEmpty : isLive
+            findings.append(ListFinding(name: name, isLive: isShown, pages: pages))
         }
         return findings
     }

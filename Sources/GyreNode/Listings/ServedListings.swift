@@ -64,7 +64,7 @@ extension Node {
     }
 
     /// The disk has listed a page.
-    mutating func onListedOwn(
+    mutating func onListedLocally(
         _ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int, rest: ListPosition?,
         _ outcome: StorageOutcome
     ) {

@@ -16,8 +16,8 @@ struct LockTable: ~Copyable {
     /// From then on this node locks objects: what it held in an earlier life is not known any more.
     let from: Instant
 
-    init(life: UInt64, from: Instant) {
-        self.operations = SlotTable(kind: .lock, life: life)
+    init(incarnation: UInt64, from: Instant) {
+        self.operations = SlotTable(kind: .lock, incarnation: incarnation)
         self.from = from
     }
 
@@ -94,7 +94,7 @@ struct LockOperation {
     /// Who is told what is there, and then what became of the write.
     var target: ReplyTarget
     let purpose: LockPurpose
-    var wish: ReadOptions
+    var readOptions: ReadOptions
     /// Whether it stands in line where somebody else was first.
     let waits: Bool
     /// The R of the request.

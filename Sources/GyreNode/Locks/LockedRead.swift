@@ -118,7 +118,7 @@ struct LockedRead {
 
     /// The merge of all answers, which is empty for a missing key, and the owners that store something else. Nil if
     /// the records differ and one of them cannot be decoded.
-    var result: (record: ByteBuffer, stale: [(node: NodeID, held: ByteBuffer)])? {
+    var result: (record: ByteBuffer, stale: [(node: NodeID, stored: ByteBuffer)])? {
         var merged: ByteBuffer?
         var hasDifferences = false
         for case .record(let record) in self.answers where record != merged {
@@ -137,7 +137,7 @@ struct LockedRead {
         return (record, hasDifferences || self.answers.contains(.absent) ? self.owners(differingFrom: record) : [])
     }
 
-    private func owners(differingFrom record: ByteBuffer) -> [(node: NodeID, held: ByteBuffer)] {
+    private func owners(differingFrom record: ByteBuffer) -> [(node: NodeID, stored: ByteBuffer)] {
         zip(self.readers, self.answers).compactMap { node, answer in
             guard self.owner(replacedBy: node) == nil else { return nil }
             // A remaining digest equals that of the first answer.

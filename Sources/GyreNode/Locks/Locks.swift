@@ -22,8 +22,8 @@ extension Node {
         switch request {
         case .get(let get):
             guard let id = get.lock else { return false }
-            if !self.transactions.requests.isEmpty, let own = self.transactions.requests[id] {
-                self.read(get, in: own, target)
+            if !self.transactions.requests.isEmpty, let coordination = self.transactions.requests[id] {
+                self.read(get, in: coordination, target)
             } else {
                 self.beginLock(id, get, for: .readModifyWrite(expectsWrite: get.expectsWrite), target, timeout: timeout)
             }
@@ -57,12 +57,12 @@ extension Node {
         let index = self.locks.place(
             LockOperation(
                 id: id, name: get.name, target: target, purpose: purpose,
-                wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: get.waitsForLock,
+                readOptions: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: get.waitsForLock,
                 reads: get.reads, primaryReads: get.primaryReads,
                 began: self.now.instant,
                 deadline: deadline,
                 trace: self.traces.incoming))
-        if case .strictGet = purpose { self.locks[index].wish = self.readOptions(for: get) }
+        if case .strictGet = purpose { self.locks[index].readOptions = self.readOptions(for: get) }
         self.locks[index].strict = self.strictLock(in: get.name.bucket, isFirm: isFirm)
         self.chooseOwners(index)
     }
@@ -91,7 +91,9 @@ extension Node {
         }
         if readers.count > 1 { readers.sort { (Self.rank($0, token), $0) < (Self.rank($1, token), $1) } }
         var owners = readers
-        if let own = readers.firstIndex(of: self.me), own > 0 { readers.insert(readers.remove(at: own), at: 0) }
+        if let localIndex = readers.firstIndex(of: self.me), localIndex > 0 {
+            readers.insert(readers.remove(at: localIndex), at: 0)
+        }
         let isStrict = self.locks[index].strict != nil
         readers = self.slowestLast(readers)
         if isStrict { self.moveSilentOwnersLast(in: &readers, for: index) }
@@ -109,7 +111,7 @@ extension Node {
         }
         if isStrict, suffices {
             readers.removeAll { !owners.contains($0) }
-            if let own = readers.firstIndex(of: self.me) { readers.swapAt(0, own) }
+            if let localIndex = readers.firstIndex(of: self.me) { readers.swapAt(0, localIndex) }
         }
         while readers.count > self.locks[index].needs.all, let last = readers.last, self.isAvoided(last),
             !owners.contains(last)
@@ -304,7 +306,7 @@ extension Node {
 
     /// A client is done with what was locked for its request. A write that is under way ends it by itself.
     mutating func release(_ id: RequestID) {
-        if let own = self.transactions.requests.removeValue(forKey: id) { return self.release(own) }
+        if let coordination = self.transactions.requests.removeValue(forKey: id) { return self.release(coordination) }
         guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag) else { return }
         if case .writing = self.locks[index].phase { return }
         // No write makes the owners equal, and a `WATCH` that reads fewer of them would fail again and again.
@@ -314,7 +316,7 @@ extension Node {
 
     /// Answers whoever waits, and lets the owners go.
     mutating func endLock(_ index: Int, _ response: ClientResponse?) {
-        self.letGo(index)
+        self.releaseGrants(index)
         let operation = self.locks.remove(index)
         if case .strictGet = operation.purpose { self.forgetSharedGet(operation.id, of: operation.name) }
         guard let response else { return }
@@ -323,7 +325,7 @@ extension Node {
     }
 
     /// Ends the grants at all owners that were asked.
-    private mutating func letGo(_ index: Int) {
+    private mutating func releaseGrants(_ index: Int) {
         let tag = self.locks.tag(index)
         let name = self.locks[index].name
         var asked = self.locks[index].owners.prefix(self.locks[index].granted)
@@ -360,7 +362,7 @@ extension Node {
     }
 
     mutating func chooseOthers(_ index: Int, than node: NodeID?) {
-        self.letGo(index)
+        self.releaseGrants(index)
         // A new tag: an answer to the grants of before must not be taken for one to those that come.
         var operation = self.locks.remove(index)
         if let node { operation.unfit.append(node) }
@@ -382,7 +384,7 @@ extension Node {
             switch self.locks[index].phase {
             case _ where self.locks[index].wantsRenewal(at: now.instant): self.renew(self.locks[index].id)
             case .writing: continue
-            case .locked where !self.locks[index].owners.isEmpty: self.letGo(index)
+            case .locked where !self.locks[index].owners.isEmpty: self.releaseGrants(index)
             case .locked: self.endLock(index, nil)
             case _ where now.instant >= self.locks[index].deadline: self.failLock(index)
             case .looking: self.chooseOwners(index)

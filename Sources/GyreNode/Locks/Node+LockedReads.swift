@@ -40,14 +40,14 @@ extension Node {
         let tag = self.locks.tag(index)
         let name = self.locks[index].name
         let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
-        guard self.locks[index].owners.count == 2, let own = self.locks[index].owners.firstIndex(of: self.me),
+        guard self.locks[index].owners.count == 2, let localIndex = self.locks[index].owners.firstIndex(of: self.me),
             self.locks[index].allowsFastPath, self.otherRing == nil, self.hasAdopted(.quickLocks),
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
-        self.locks[index].owners.swapAt(0, own)
+        self.locks[index].owners.swapAt(0, localIndex)
         // Without fallbacks, these two have every write that W owners have acknowledged. A sibling that a crash has left on a third owner
         // must be found for a journal, or each write would have to send it the whole.
-        if self.locks[index].wish.after ?? .start == .start, self.locks[index].needs.all <= 2,
+        if self.locks[index].readOptions.after ?? .start == .start, self.locks[index].needs.all <= 2,
             !self.locks[index].isLockedByFew,
             self.ring.members.count <= self.quorum.replicas
         {
@@ -75,12 +75,12 @@ extension Node {
         guard self.locks[index].strict == nil else { return self.askForPromise(index, of: node, whole: whole) }
         let tag = self.locks.tag(index)
         let name = self.locks[index].name
-        let wish = self.locks[index].wish
+        let readOptions = self.locks[index].readOptions
         switch (self.locks[index].replicas.owner(replacedBy: node), node == self.me) {
-        case (nil, true): self.store(.read(StorageTag(rawValue: tag), name, wish.depth))
+        case (nil, true): self.store(.read(StorageTag(rawValue: tag), name, readOptions.depth))
         case (nil, false):
             self.time(.read, tag, of: name, at: node)
-            self.send(node, wish.fetch(tag, name, whole: whole))
+            self.send(node, readOptions.fetch(tag, name, whole: whole))
         case (let owner?, true): self.store(.hint(StorageTag(rawValue: tag), .read(target: owner, name, .record)))
         case (let owner?, false): self.send(node, .fetchHint(tag: tag, target: owner, name: name, whole: whole))
         }
@@ -94,17 +94,17 @@ extension Node {
             case .absent: .absent
             default: .corrupt
             }
-        if case .refused(.prepared) = outcome { return self.onHeld(from: self.me, tag, .overloaded) }
+        if case .refused(.prepared) = outcome { return self.onLockedReadReply(from: self.me, tag, .overloaded) }
         if case .corrupt = answer, let index = self.locks.index(of: tag),
             self.locks[index].replicas.owner(replacedBy: self.me) == nil
         {
             self.beginHeal(self.locks[index].name)
         }
-        self.onHeld(from: self.me, tag, answer)
+        self.onLockedReadReply(from: self.me, tag, answer)
     }
 
     /// An owner has said what it has.
-    mutating func onHeld(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
+    mutating func onLockedReadReply(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.locks.index(of: tag), self.locks[index].strict?.confirming == nil else { return }
         switch self.locks[index].phase {
         case .asking where self.locks[index].path == .quick:
@@ -127,7 +127,9 @@ extension Node {
         let tag = self.locks.tag(index)
         guard self.locks[index].replicas.isWaiting(for: node) else { return }
         // A late answer to the question before.
-        if self.locks[index].wish.after == nil, case .record(let record) = outcome, Siblings.isTail(record) { return }
+        if self.locks[index].readOptions.after == nil, case .record(let record) = outcome, Siblings.isTail(record) {
+            return
+        }
         if outcome != .absent, self.locks[index].replicas.owner(replacedBy: node) != nil {
             self.tombstones.noteHintRead(by: tag)
         }
@@ -162,14 +164,14 @@ extension Node {
             return self.endLock(index, .failed(.corrupt))
         }
         let name = self.locks[index].name
-        let wish = self.locks[index].wish
+        let readOptions = self.locks[index].readOptions
         // A holder that cannot be repaired by a tail could prepare no later one.
         let canRepair =
-            transaction == nil || self.locks[index].strict != nil || wish.headOnly || wish.after == nil
+            transaction == nil || self.locks[index].strict != nil || readOptions.headOnly || readOptions.after == nil
             || !Siblings.isTail(record)
-            || stale.allSatisfy { RecordRules.fits(record, onto: $0.held, name: name) }
-        guard wish.suffices(record), canRepair, !wish.lacksNumbers(of: record, at: self.now.wall) else {
-            self.locks[index].wish.after = nil
+            || stale.allSatisfy { RecordRules.fits(record, onto: $0.stored, name: name) }
+        guard readOptions.suffices(record), canRepair, !readOptions.lacksNumbers(of: record, at: self.now.wall) else {
+            self.locks[index].readOptions.after = nil
             if let transaction { self.locks[index].replicas.removeReaders { transaction.holder($0) == nil } }
             // All have just answered, and a long journal takes its time.
             self.locks[index].rounds += 3
@@ -191,7 +193,7 @@ extension Node {
         if case .verify(let copy) = self.locks[index].purpose {
             return self.finishVerification(index, of: copy, record)
         }
-        let response = self.found(record, name, wish, self.now.wall)
+        let response = self.found(record, name, readOptions, self.now.wall)
         self.locks[index].phase = .locked
         self.locks[index].replicas.discardAnswers()
         self.locks[index].read = (record, self.now.wall)

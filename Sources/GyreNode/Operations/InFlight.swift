@@ -106,7 +106,7 @@ extension Node {
         // An answered write counts only until the local disk has it.
         case .put: self.puts.count - self.writes.answered + self.writes.silent
         case .get: self.gets.count
-        case .forward: self.forwards.count + self.forwarding.heldCount
+        case .forward: self.forwards.count + self.forwarding.delayedCount
         case .diskWork: self.diskWork.count
         case .heal: self.heals.count
         case .list: self.lists.count
@@ -127,7 +127,7 @@ extension Node {
         switch kind {
         case .put: self.puts.count > self.writes.answered
         case .get: self.gets.count > 0
-        case .forward: self.forwards.count + self.forwarding.heldCount > 0
+        case .forward: self.forwards.count + self.forwarding.delayedCount > 0
         case .list: self.lists.count > 0
         case .lock: self.locks.count > 0 || self.ballots.sets.count > 0
         case .clear: self.clears.count > 0
@@ -253,8 +253,8 @@ extension Node {
         switch OperationKind(tag: tag) {
         case .put:
             self.changeLog.noteUpdate()
-            self.onOwnWrite(tag, outcome)
-        case .get: self.onOwnRead(tag, outcome)
+            self.onLocalWrite(tag, outcome)
+        case .get: self.onLocalRead(tag, outcome)
         case .diskWork: self.onDiskWork(tag, outcome)
         case .lock: self.onLockedRead(tag, outcome)
         // These reach the disk only through `DiskWork`.

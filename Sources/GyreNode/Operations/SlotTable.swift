@@ -21,10 +21,10 @@ struct SlotTable<Operation>: ~Copyable {
     /// How many operations are in flight.
     var count: Int { self.states.count - self.free.count }
 
-    /// An empty table; `life` is a number that no other life of the node is likely to have.
-    init(kind: OperationKind, life: UInt64) {
+    /// An empty table; `incarnation` is a number that no other life of the node is likely to have.
+    init(kind: OperationKind, incarnation: UInt64) {
         self.kind = kind
-        self.firstGeneration = life % 0xFFF_FFFF + 1
+        self.firstGeneration = incarnation % 0xFFF_FFFF + 1
         self.capacity = 8
         self.operations = .allocate(capacity: self.capacity)
     }

@@ -12,13 +12,15 @@ extension Node {
         switch request {
         case .admin(let admin): self.onAdmin(admin, target, timeout: timeout)
         case .list(let list):
-            if !self.waits(request, target, timeout: timeout) { self.startList(list, target, timeout: timeout) }
+            if !self.deferIfForming(request, target, timeout: timeout) {
+                self.startList(list, target, timeout: timeout)
+            }
         case .get(let get):
-            if !self.waits(request, target, timeout: timeout) {
+            if !self.deferIfForming(request, target, timeout: timeout) {
                 self.coordinate(request, get.name, target, timeout: timeout)
             }
         case .write(let write):
-            if self.waits(request, target, timeout: timeout) || self.answerAgain(write.id, target) { return }
+            if self.deferIfForming(request, target, timeout: timeout) || self.answerAgain(write.id, target) { return }
             let request = self.withoutEndMark(write).map(ClientRequest.write) ?? request
             self.coordinate(request, write.name, target, timeout: timeout)
         }
@@ -101,7 +103,7 @@ extension Node {
         let isRead = if case .get = request { true } else { false }
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: isRead)
         guard route.mayCoordinate,
-            let ownPlace = self.ownPlace(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
+            let localIndex = self.localIndex(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
         else {
             // Another node would answer as it answers a client, and would wait for the lock of a strict key.
             if case .get(let get) = request, get.isRaw || route.isStrict && !get.waitsForLock {
@@ -123,12 +125,12 @@ extension Node {
             let avoided = self.avoidedPlaces(among: reachable.intersection(replicas.primaries), of: replicas) {
                 $0.count >= all.needed
             }
-            var wish = self.readOptions(for: get)
-            wish.skipsValues = wish.checksExistence && self.hasAdopted(.regionReplay)
+            var readOptions = self.readOptions(for: get)
+            readOptions.skipsValues = readOptions.checksExistence && self.hasAdopted(.regionReplay)
             self.beginGet(
                 GetOperation(
-                    target: target, name: name, wish: wish,
-                    replicas: replicas, ownPlace: ownPlace,
+                    target: target, name: name, readOptions: readOptions,
+                    replicas: replicas, localIndex: localIndex,
                     generation: self.ringChange.generation, started: self.now.instant, deadline: deadline,
                     machine: GetMachine(
                         reachable: reachable, needed: all.needed, primaries: replicas.primaries,
@@ -138,7 +140,8 @@ extension Node {
             self.beginWrite(
                 request, write,
                 Admission(
-                    target: target, replicas: replicas, ownPlace: ownPlace, isSloppy: isSloppy, needed: route.needed,
+                    target: target, replicas: replicas, localIndex: localIndex, isSloppy: isSloppy,
+                    needed: route.needed,
                     primariesNeeded: route.primariesNeeded, deadline: deadline, isStrict: route.isStrict,
                     proposal: route.proposal))
         case .list, .admin: break
@@ -147,7 +150,7 @@ extension Node {
 
     /// This node's place: as an owner, or as a fallback when no owner can be reached that could coordinate. None for a put when the disk
     /// is full: another owner may have room.
-    private mutating func ownPlace(in replicas: ReplicaSet, for token: Token, lacksRoom: Bool) -> Int? {
+    private mutating func localIndex(in replicas: ReplicaSet, for token: Token, lacksRoom: Bool) -> Int? {
         if lacksRoom || self.isStalled { return nil }
         // Who is an owner in the next ring only does not have all that was written yet.
         guard let place = replicas.place(of: self.me), replicas.readPlaces.contains(place) else { return nil }

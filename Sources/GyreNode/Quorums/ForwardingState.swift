@@ -8,7 +8,7 @@ import GyreMessages
 /// connection. A refused write also waits for the others, because its coordinator may have accepted a later one.
 struct ForwardingState {
     /// A write that has not been sent yet.
-    struct HeldWrite {
+    struct DelayedWrite {
         let request: ClientRequest
         let target: ReplyTarget
         let replicas: ReplicaSet
@@ -32,9 +32,9 @@ struct ForwardingState {
         /// The highest position of a plain `SET` that may have taken effect.
         var lastAppliedSet: UInt64 = 0
         var refused: [RefusedWrite] = []
-        var held: [HeldWrite] = []
+        var delayed: [DelayedWrite] = []
 
-        var hasWaitingWrites: Bool { !self.held.isEmpty || !self.refused.isEmpty }
+        var hasWaitingWrites: Bool { !self.delayed.isEmpty || !self.refused.isEmpty }
     }
 
     /// One hedge is earned by this many forwarded reads, because unlimited hedges make an overload worse.
@@ -45,13 +45,13 @@ struct ForwardingState {
     /// The keys whose held writes may be sent at the end of the step.
     private(set) var released: [ObjectName] = []
     /// They count as operations in flight, which limits their number.
-    private(set) var heldCount = 0
+    private(set) var delayedCount = 0
     private var hedgeCredit = Self.readsPerHedge * Self.savedHedgesMax
 
     /// Notes a write that is sent to `coordinator`, and returns its position. If that could overtake an earlier write, it
     /// is held and the result is nil, unless `write` returns nil.
     mutating func admit(
-        _ name: ObjectName, to coordinator: NodeID, isLong: Bool, orHold write: () -> HeldWrite?
+        _ name: ObjectName, to coordinator: NodeID, isLong: Bool, orDelay write: () -> DelayedWrite?
     ) -> UInt64? {
         guard let index = self.lines.index(forKey: name) else {
             self.lines[name] = Line(coordinator: coordinator)
@@ -60,8 +60,8 @@ struct ForwardingState {
         let mayOvertake =
             isLong || self.lines.values[index].coordinator != coordinator || self.lines.values[index].hasWaitingWrites
         if mayOvertake, let write = write() {
-            self.lines.values[index].held.append(write)
-            self.heldCount += 1
+            self.lines.values[index].delayed.append(write)
+            self.delayedCount += 1
             return nil
         }
         self.lines.values[index].coordinator = coordinator
@@ -77,7 +77,7 @@ struct ForwardingState {
         if let refusal {
             let write = RefusedWrite(operation: operation, position: position, failure: refusal)
             self.lines.values[index].refused.append(write)
-            self.heldCount += 1
+            self.delayedCount += 1
         } else if position > self.lines.values[index].lastAppliedSet, operation.isPlainSet {
             self.lines.values[index].lastAppliedSet = position
         }
@@ -93,9 +93,9 @@ struct ForwardingState {
     func holdsWrites(of name: ObjectName) -> Bool { self.lines[name]?.hasWaitingWrites ?? false }
 
     /// Removes the writes that need not wait any longer, in their order. The refused ones precede the held ones.
-    mutating func takeReleased() -> (refused: [RefusedWrite], held: [HeldWrite]) {
+    mutating func takeReleased() -> (refused: [RefusedWrite], delayed: [DelayedWrite]) {
         var refused: [RefusedWrite] = []
-        var held: [HeldWrite] = []
+        var delayed: [DelayedWrite] = []
         // A refused write may have been sent to a second owner in the meantime.
         for name in self.released where self.lines[name]?.sentCount == 0 {
             guard let line = self.lines.removeValue(forKey: name) else { continue }
@@ -103,11 +103,11 @@ struct ForwardingState {
                 write.isOvertaken = write.position < line.lastAppliedSet && write.operation.isPlainSet
                 refused.append(write)
             }
-            held += line.held
+            delayed += line.delayed
         }
         self.released = []
-        self.heldCount -= refused.count + held.count
-        return (refused, held)
+        self.delayedCount -= refused.count + delayed.count
+        return (refused, delayed)
     }
 
     mutating func noteRead() { self.hedgeCredit = min(self.hedgeCredit + 1, Self.readsPerHedge * Self.savedHedgesMax) }

@@ -54,7 +54,7 @@ extension Node {
         let tag = self.forwards.insert(
             ForwardOperation(
                 target: target, request: sent, to: owner, isSecond: refuser != nil, started: now, deadline: deadline,
-                resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.patience), hedgeAt: hedgeAt,
+                resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.checkInterval), hedgeAt: hedgeAt,
                 position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation,
                 isDelegated: delegate != nil))
         // Locks and the queues of `SET`s recognize their repeated requests themselves.
@@ -122,7 +122,7 @@ extension Node {
                 self.retryElsewhere(write.operation, after: write.failure)
             }
         }
-        for write in released.held {
+        for write in released.delayed {
             guard self.now.instant < write.deadline else {
                 self.counters.unavailable += 1
                 self.answer(write.target, .failed(.unavailable(needed: write.needed, got: 0)))
@@ -216,7 +216,7 @@ extension Node {
     private mutating func passByQuietOwner(_ index: Int) -> Bool {
         let operation = self.forwards[index]
         let now = self.now.instant
-        self.forwards[index].lookAt = now.advanced(by: QuietPeers.patience)
+        self.forwards[index].lookAt = now.advanced(by: QuietPeers.checkInterval)
         let span = self.peers.quiet.look(at: operation.to, now)
         if operation.isWrite || operation.isSecond {
             guard span >= QuietPeers.most || self.blocksInVain(operation) else { return false }
@@ -226,7 +226,7 @@ extension Node {
             self.answer(operation.target, .failed(operation.unanswered))
             return true
         }
-        guard span >= QuietPeers.patience, let name = operation.request.name else { return false }
+        guard span >= QuietPeers.checkInterval, let name = operation.request.name else { return false }
         self.endForward(index)
         self.forward(
             operation.request, operation.target,
@@ -281,7 +281,7 @@ extension Node {
         else { return nil }
         if failure == .notMember || failure == .diskFull { return failure }
         // An owner that has just started refuses requests at once until it is connected to the other owners.
-        guard case .unavailable = failure, self.now.instant.since(operation.started) < QuietPeers.patience else {
+        guard case .unavailable = failure, self.now.instant.since(operation.started) < QuietPeers.checkInterval else {
             return nil
         }
         let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: !operation.isWrite)

@@ -13,27 +13,27 @@ extension Node {
         self.gets[index].readAt = self.now.wall
         if operation.strictRequest != nil { self.gets[index].promised = self.promiseToWriters(of: operation.name) }
         // A second replica would send all of a large journal as well, or a value that is not wanted.
-        if operation.wish.isLoad || operation.wish.skipsValues { self.gets[index].hedged = true }
+        if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
-        self.readOwn(index)
-        let step = self.gets[index].machine.start(own: operation.ownPlace)
+        self.readLocally(index)
+        let step = self.gets[index].machine.start(own: operation.localIndex)
         self.follow(index, step)
     }
 
     /// Reads the own disk: the object, or as a fallback the hint about it.
-    private mutating func readOwn(_ index: Int) {
+    private mutating func readLocally(_ index: Int) {
         let tag = StorageTag(rawValue: self.gets.tag(index))
         let name = self.gets[index].name
-        if let target = self.gets[index].replicas.target(at: self.gets[index].ownPlace) {
+        if let target = self.gets[index].replicas.target(at: self.gets[index].localIndex) {
             self.store(.hint(tag, .read(target: target, name, .record)))
         } else {
-            self.store(.read(tag, name, self.gets[index].wish.depth))
+            self.store(.read(tag, name, self.gets[index].readOptions.depth))
         }
     }
 
     /// Ends a get. If the local disk has not answered yet, the key is remembered, because the answer may reveal damage.
     private mutating func removeGet(_ index: Int) -> GetOperation {
-        let localIndex = self.gets[index].ownPlace
+        let localIndex = self.gets[index].localIndex
         if self.gets[index].machine.waiting.contains(localIndex),
             self.gets[index].replicas.target(at: localIndex) == nil,
             self.lateReads.count < self.options.inFlightMax
@@ -44,15 +44,15 @@ extension Node {
     }
 
     /// The own disk has answered a coordinated read.
-    mutating func onOwnRead(_ tag: UInt64, _ outcome: StorageOutcome) {
+    mutating func onLocalRead(_ tag: UInt64, _ outcome: StorageOutcome) {
         guard let index = self.gets.index(of: tag) else {
             if let name = self.lateReads.removeValue(forKey: tag), case .refused(.corrupt) = outcome {
                 self.beginHeal(name)
             }
             return
         }
-        let slot = self.gets[index].ownPlace
-        self.gets[index].ownDisk = self.now.instant.since(self.gets[index].started)
+        let slot = self.gets[index].localIndex
+        self.gets[index].localDisk = self.now.instant.since(self.gets[index].started)
         let step: GetMachine.Step
         switch outcome {
         case .record(let record, let digest):
@@ -75,12 +75,12 @@ extension Node {
     mutating func onFetched(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.gets.index(of: tag) else {
             if self.locks.index(of: tag) != nil {
-                return self.onHeld(from: node, tag, outcome)
+                return self.onLockedReadReply(from: node, tag, outcome)
             }
             if OperationKind(tag: tag) == .region { return self.onShipmentFetched(tag, outcome) }
             return self.onHealFetched(from: node, tag, outcome)
         }
-        guard let slot = self.gets[index].replicas.place(of: node), slot != self.gets[index].ownPlace else { return }
+        guard let slot = self.gets[index].replicas.place(of: node), slot != self.gets[index].localIndex else { return }
         if self.gets[index].machine.digestAsked.contains(slot), !self.gets[index].hedged {
             self.peers.latencies.record(node, self.now.instant.since(self.gets[index].started))
         }
@@ -113,10 +113,10 @@ extension Node {
             }
             return self.getUnderLock(get, operation.target, deadline: operation.deadline, digests: digests)
         }
-        if step != .wait, self.gets[index].wish.skipsValues, self.gets[index].machine.hasDifferences {
+        if step != .wait, self.gets[index].readOptions.skipsValues, self.gets[index].machine.hasDifferences {
             // A record without its value must not take part in a merge or a repair.
             var operation = self.removeGet(index)
-            operation.wish.skipsValues = false
+            operation.readOptions.skipsValues = false
             return self.restartGet(operation)
         }
         switch step {
@@ -126,7 +126,7 @@ extension Node {
         case .askRecord(let slots): self.ask(index, slots, whole: true)
         case .agreed(let record):
             let operation = self.removeGet(index)
-            guard operation.wish.suffices(record) else { return self.readWhole(operation) }
+            guard operation.readOptions.suffices(record) else { return self.readWhole(operation) }
             if self.mayRevive(record, after: operation), case .get(let get) = operation.strictRequest {
                 // A firm promise would make the next gets take the lock too.
                 return self.getUnderLock(get, operation.target, deadline: operation.deadline, isFirm: false)
@@ -143,15 +143,15 @@ extension Node {
             self.counters.readsAnswered += 1
             self.exchanges.noteClientRead(latency: self.now.instant.since(operation.started))
             self.answer(
-                operation.target, self.found(record, operation.name, operation.wish, self.now.wall))
+                operation.target, self.found(record, operation.name, operation.readOptions, self.now.wall))
             self.noteSlow(operation, isDone: true)
         case .differ:
             let operation = self.removeGet(index)
             let record = self.merged(operation.machine.records).encoded
-            guard operation.wish.suffices(record) else { return self.readWhole(operation) }
+            guard operation.readOptions.suffices(record) else { return self.readWhole(operation) }
             self.counters.readsAnswered += 1
             self.answer(
-                operation.target, self.found(record, operation.name, operation.wish, self.now.wall))
+                operation.target, self.found(record, operation.name, operation.readOptions, self.now.wall))
             self.noteSlow(operation, isDone: true)
             self.repair(operation, record)
         case .short(let got):
@@ -166,8 +166,8 @@ extension Node {
     /// Begins a get once more whose reader can do nothing with the tail of a journal.
     private mutating func readWhole(_ operation: GetOperation) {
         var again = operation
-        again.wish.after = nil
-        again.wish.skipsValues = false
+        again.readOptions.after = nil
+        again.readOptions.skipsValues = false
         self.restartGet(again)
     }
 
@@ -183,8 +183,8 @@ extension Node {
     private mutating func ask(_ index: Int, _ slots: SlotSet, whole: Bool) {
         let tag = self.gets.tag(index)
         for slot in slots {
-            if slot == self.gets[index].ownPlace {
-                self.readOwn(index)
+            if slot == self.gets[index].localIndex {
+                self.readLocally(index)
                 continue
             }
             let node = self.gets[index].replicas.node(at: slot)
@@ -193,7 +193,7 @@ extension Node {
                 self.send(node, .fetchHint(tag: tag, target: target, name: name, whole: whole))
             } else {
                 self.time(.read, tag, of: name, at: node)
-                self.send(node, self.gets[index].wish.fetch(tag, name, whole: whole))
+                self.send(node, self.gets[index].readOptions.fetch(tag, name, whole: whole))
             }
         }
     }
@@ -225,14 +225,14 @@ extension Node {
 
     /// What a client is shown of a record: live siblings that have not expired, or only the context.
     mutating func found(
-        _ record: ByteBuffer, _ name: ObjectName, _ wish: ReadOptions, _ wall: WallTime
+        _ record: ByteBuffer, _ name: ObjectName, _ readOptions: ReadOptions, _ wall: WallTime
     ) -> ClientResponse {
-        if wish.isRaw, record.readableBytes > 0 { return .found(record: record) }
+        if readOptions.isRaw, record.readableBytes > 0 { return .found(record: record) }
         let record = Siblings.withoutBallots(record)
         guard record.readableBytes > 0 else { return .notFound(context: VersionVector()) }
         guard let summary = try? Siblings.peek(record) else { return .failed(.corrupt) }
         if summary.hasExpiry, self.isTimeDisputed, Self.dependsOnTime(record) { return .failed(.clocksDisagree) }
-        if !wish.knowsJournals, !wish.headOnly, summary.hasJournal,
+        if !readOptions.knowsJournals, !readOptions.headOnly, summary.hasJournal,
             let siblings = try? Siblings(encoded: record),
             siblings.versions.contains(where: { $0.collectionKind == .list }),
             !(self.showsOne(in: name.bucket) ? siblings.merged(at: wall) : siblings.hidingExpired(at: wall)).versions
@@ -241,14 +241,15 @@ extension Node {
             return .failed(.longList)
         }
         // Converting a large journal would stall the node for seconds.
-        if !wish.knowsJournals, !wish.headOnly, summary.hasJournal, let large = Siblings.largeJournal(in: record),
+        if !readOptions.knowsJournals, !readOptions.headOnly, summary.hasJournal,
+            let large = Siblings.largeJournal(in: record),
             !large.isExpired(at: wall)
         {
             return .failed(.longList)
         }
         let latestOnly = summary.versionCount > 1 && self.showsOne(in: name.bucket)
-        let hidesJournals = summary.hasJournal && (!wish.knowsJournals || summary.versionCount > 1)
-        if !wish.headOnly, summary.versionCount > 0, !latestOnly, !hidesJournals,
+        let hidesJournals = summary.hasJournal && (!readOptions.knowsJournals || summary.versionCount > 1)
+        if !readOptions.headOnly, summary.versionCount > 0, !latestOnly, !hidesJournals,
             !summary.hasExpiry || Siblings.earliestExpiry(of: record).map({ $0 > wall }) ?? false
         {
             return .found(record: record)
@@ -256,12 +257,12 @@ extension Node {
         guard let siblings = try? Siblings(encoded: record) else { return .failed(.corrupt) }
         var shown =
             if !latestOnly { siblings.hidingExpired(at: wall) } else if self.hasAdopted(.merging) {
-                siblings.merged(at: wall, hiddenNumbers: wish.knowsJournals)
+                siblings.merged(at: wall, hiddenNumbers: readOptions.knowsJournals)
             } else { siblings.showingLatest(at: wall) }
         if shown.versions.isEmpty {
             return .notFound(context: shown.context == .ofAbsence ? VersionVector() : shown.context)
         }
-        if wish.headOnly { shown = shown.withoutValues() }
+        if readOptions.headOnly { shown = shown.withoutValues() }
         guard hidesJournals else { return .found(record: shown.encoded) }
         shown = shown.withoutJournals()
         return shown.hasJournal ? .failed(.corrupt) : .found(record: shown.encoded)
@@ -300,7 +301,7 @@ extension Node {
     private mutating func passByQuietReaders(_ index: Int) {
         let (now, tag) = (self.now.instant, self.gets.tag(index))
         self.gets[index].lookedAt = now
-        for slot in self.gets[index].machine.waiting where slot != self.gets[index].ownPlace {
+        for slot in self.gets[index].machine.waiting where slot != self.gets[index].localIndex {
             guard self.peers.quiet.look(at: self.gets[index].replicas.node(at: slot), now) >= QuietPeers.most else {
                 continue
             }

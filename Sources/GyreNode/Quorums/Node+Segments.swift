@@ -70,7 +70,7 @@ extension Node {
             let needed = max(self.quorum.majority, self.standardWrites(of: name.bucket).ofRead)
             let responsive = self.allOwners(of: name.token).count { node in
                 self.isReachable(node) && !self.isAvoided(node)
-                    && self.peers.quiet.silence(of: node, at: self.now.instant) < QuietPeers.patience
+                    && self.peers.quiet.silence(of: node, at: self.now.instant) < QuietPeers.checkInterval
             }
             if responsive < needed { return true }
         }

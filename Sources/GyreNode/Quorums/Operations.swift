@@ -66,7 +66,7 @@ struct Admission {
     let target: ReplyTarget
     let replicas: ReplicaSet
     /// This node's place.
-    let ownPlace: Int
+    let localIndex: Int
     /// Whether fallbacks count.
     let isSloppy: Bool
     /// W.
@@ -88,7 +88,7 @@ struct PutOperation {
     let id: RequestID
     let name: ObjectName
     var replicas: ReplicaSet
-    let ownPlace: Int
+    let localIndex: Int
     /// Whether a fallback may take the place of an owner that fails meanwhile, and how many have.
     let isSloppy: Bool
     var fallbacks = 0
@@ -107,7 +107,7 @@ struct PutOperation {
     /// The record that stands on the own disk, and its context, once it does.
     var stored: (record: ByteBuffer, context: VersionVector)?
     /// How long the own disk took, once it has answered.
-    var ownDisk: TimeSpan?
+    var localDisk: TimeSpan?
     /// The ballot of a write to a strict key.
     let ballot: WriteBallot?
     /// Whether it is a plain `SET` that holds the local lock of its key.
@@ -122,9 +122,9 @@ struct PutOperation {
 struct GetOperation {
     let target: ReplyTarget
     let name: ObjectName
-    var wish: ReadOptions
+    var readOptions: ReadOptions
     let replicas: ReplicaSet
-    let ownPlace: Int
+    let localIndex: Int
     let generation: UInt64
     let started: Instant
     let deadline: Instant
@@ -132,7 +132,7 @@ struct GetOperation {
     /// When it was last looked whether replicas that have not answered say anything.
     var lookedAt: Instant?
     /// How long the own disk took, once it has answered.
-    var ownDisk: TimeSpan?
+    var localDisk: TimeSpan?
     var machine: GetMachine
     /// The request if the key is strict. It is repeated under the lock if the replicas differ.
     let strictRequest: ClientRequest?
@@ -141,7 +141,7 @@ struct GetOperation {
     /// The cluster time before the first replica was read.
     var readAt = WallTime(milliseconds: 0)
 
-    var lookAt: Instant { (self.lookedAt ?? self.started).advanced(by: QuietPeers.patience) }
+    var lookAt: Instant { (self.lookedAt ?? self.started).advanced(by: QuietPeers.checkInterval) }
 }
 
 /// A client's operation handed to an owner.

@@ -14,7 +14,7 @@ extension Node {
     mutating func beginWrite(_ request: ClientRequest, _ write: WriteRequest, _ admission: Admission) {
         if !self.transactions.parts.isEmpty, self.waitsForTransaction(write, admission) { return }
         if !self.ballots.sets.queues.isEmpty, self.joinDelegatedSets(write, admission) { return }
-        let place = admission.ownPlace
+        let place = admission.localIndex
         let hintTarget = admission.replicas.target(at: place)
         let (id, name) = (write.id, write.name)
         if !self.hasAdopted(.valueFiles), request.valueBytes > ObjectRecord.largeBytes { self.tryToAdopt(.valueFiles) }
@@ -44,7 +44,7 @@ extension Node {
             PutOperation(
                 target: admission.target, request: request, id: write.id, name: write.name,
                 replicas: admission.replicas,
-                ownPlace: admission.ownPlace, isSloppy: admission.isSloppy, started: self.now.instant,
+                localIndex: admission.localIndex, isSloppy: admission.isSloppy, started: self.now.instant,
                 deadline: admission.deadline,
                 resendAt: self.now.halfWay(to: admission.deadline),
                 machine: PutMachine(
@@ -123,7 +123,7 @@ extension Node {
         guard let index = self.puts.index(of: reply.tag.rawValue), case .updated(let record, _, _, _) = reply.outcome,
             !Siblings.isTail(record)
         else { return }
-        for place in self.puts[index].replicas.primaries where place != self.puts[index].ownPlace {
+        for place in self.puts[index].replicas.primaries where place != self.puts[index].localIndex {
             let node = self.puts[index].replicas.node(at: place)
             guard self.isReachable(node) else { continue }
             self.puts[index].early.sent.insert(place)
@@ -132,20 +132,20 @@ extension Node {
     }
 
     /// The own disk has answered a coordinated write.
-    mutating func onOwnWrite(_ tag: UInt64, _ outcome: StorageOutcome) {
+    mutating func onLocalWrite(_ tag: UInt64, _ outcome: StorageOutcome) {
         guard let index = self.puts.index(of: tag) else { return }
         switch outcome {
         case .updated(let record, _, let context, let change):
-            if self.puts[index].replicas.target(at: self.puts[index].ownPlace) == nil {
+            if self.puts[index].replicas.target(at: self.puts[index].localIndex) == nil {
                 self.noteChange(change, of: self.puts[index].name)
                 self.authors.written.insert(self.puts[index].name.token)
                 self.noteLength(of: context, token: self.puts[index].name.token)
             } else {
                 self.handoff.onHintStored(
-                    for: self.puts[index].replicas.owners.node(at: self.puts[index].ownPlace), &self)
+                    for: self.puts[index].replicas.owners.node(at: self.puts[index].localIndex), &self)
             }
             self.puts[index].stored = (record, context)
-            self.puts[index].ownDisk = self.now.instant.since(self.puts[index].started)
+            self.puts[index].localDisk = self.now.instant.since(self.puts[index].started)
             if self.puts[index].replicas.lists != nil { self.visit(.writeToBothOwnDisk) }
             if self.puts[index].machine.isAnswered {
                 self.noteSilent(self.puts[index], -1)
@@ -153,10 +153,10 @@ extension Node {
                 self.writes.answeredBytes += record.readableBytes
                 self.puts[index].deadline = self.now.instant.advanced(by: self.options.lateWriteTimeout)
             }
-            self.puts[index].lookAt = self.now.instant.advanced(by: QuietPeers.patience)
-            let verdict = self.puts[index].machine.onAck(self.puts[index].ownPlace)
+            self.puts[index].lookAt = self.now.instant.advanced(by: QuietPeers.checkInterval)
+            let verdict = self.puts[index].machine.onAck(self.puts[index].localIndex)
             self.conclude(index, verdict)
-            for place in self.puts[index].replicas.all where place != self.puts[index].ownPlace {
+            for place in self.puts[index].replicas.all where place != self.puts[index].localIndex {
                 if self.puts[index].early.acked.contains(place) {
                     self.conclude(index, self.puts[index].machine.onAck(place))
                 } else if self.isReachable(self.puts[index].replicas.node(at: place)) {
@@ -167,7 +167,7 @@ extension Node {
             }
             self.endIfComplete(index)
         case .refused(let refusal):
-            self.onOwnRefusal(index, refusal)
+            self.onLocalRefusal(index, refusal)
         default:
             preconditionFailure("storage answered an update with something else")
         }
@@ -223,21 +223,21 @@ extension Node {
     }
 
     /// Others stand in for replicas that have said nothing for so long, which is more than from one probe to the next.
-    private static let standInAfter = TimeSpan.milliseconds(750)
+    private static let fallbackDelay = TimeSpan.milliseconds(750)
     /// So long may they say nothing in their turn.
-    private static let standInMost = TimeSpan.milliseconds(500)
+    private static let fallbackTimeout = TimeSpan.milliseconds(500)
 
     /// Goes past silent replicas without which W cannot be reached. Where that does not help the client is told so, and the write goes on.
     private mutating func passByQuietReplicas(_ index: Int) {
         let now = self.now.instant
         let machine = self.puts[index].machine
-        self.puts[index].lookAt = machine.isAnswered ? .distantFuture : now.advanced(by: QuietPeers.patience)
+        self.puts[index].lookAt = machine.isAnswered ? .distantFuture : now.advanced(by: QuietPeers.checkInterval)
         guard !machine.isAnswered else { return }
-        let most = self.puts[index].hasPassedBy ? Self.standInMost : QuietPeers.most
+        let most = self.puts[index].hasPassedBy ? Self.fallbackTimeout : QuietPeers.most
         var (quiet, lost) = (SlotSet(), SlotSet())
         for place in machine.waiting {
             let span = self.peers.quiet.look(at: self.puts[index].replicas.node(at: place), now)
-            if span >= Self.standInAfter { quiet.insert(place) }
+            if span >= Self.fallbackDelay { quiet.insert(place) }
             if span >= most { lost.insert(place) }
         }
         if !self.puts[index].hasPassedBy, machine.primariesNeeded == 0, machine.needs(quiet) {
@@ -258,7 +258,7 @@ extension Node {
         self.handoff.noteMissed(stored.record, of: self.puts[index].name, by: owner, &self)
     }
 
-    private mutating func onOwnRefusal(_ index: Int, _ refusal: StorageRefusal) {
+    private mutating func onLocalRefusal(_ index: Int, _ refusal: StorageRefusal) {
         if self.puts[index].holdsLock { return self.repeatSetUnderLock(index) }
         let hasLongContext = if case .longContext = refusal { true } else { false }
         self.endUnqueuedSet(index, mayOvertake: !hasLongContext)
@@ -420,7 +420,7 @@ extension Node {
                 self.passByQuietReplicas(index)
             } else if self.puts[index].stored != nil {
                 self.puts[index].resendAt = .distantFuture
-                for place in self.puts[index].machine.waiting where place != self.puts[index].ownPlace {
+                for place in self.puts[index].machine.waiting where place != self.puts[index].localIndex {
                     self.sendRecord(index, place)
                 }
             }

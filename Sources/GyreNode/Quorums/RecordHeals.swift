@@ -28,11 +28,11 @@ extension Node {
         self.heals.indices(into: &underWay) { $0.name == name }
         guard underWay.isEmpty, !self.healedKeysInFlight.contains(name),
             self.heals.count < self.options.healsMax, owners.count > 1,
-            let ownSlot = owners.slot(of: self.me), self.reachableSlots(owners).count == owners.count
+            let localIndex = owners.slot(of: self.me), self.reachableSlots(owners).count == owners.count
         else { return }
         self.event(.corruptRecord(name.token))
         var waiting = SlotSet(first: owners.count)
-        waiting.remove(ownSlot)
+        waiting.remove(localIndex)
         // A corrupt record does not tell its size.
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
         let tag = self.heals.insert(

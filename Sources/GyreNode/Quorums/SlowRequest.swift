@@ -24,7 +24,7 @@ package struct SlowRequest: Hashable, Sendable {
     /// Whom it was about, in preference order, fallbacks in the places of those they stood in for.
     package var asked: [NodeID]
     /// From the start until the own disk had answered; nil when it had not.
-    package var ownDisk: TimeSpan?
+    package var localDisk: TimeSpan?
     /// From the start until the client was answered.
     package var total: TimeSpan
     /// Whether a further replica was asked because one was slow.
@@ -48,7 +48,7 @@ extension Node {
         let slow = SlowRequest(
             operation: put.request.isPut ? .put : .delete, bucket: put.name.bucket, token: put.name.token,
             needed: put.machine.needed, got: put.machine.acked.count, isDone: isDone,
-            asked: put.replicas.all.map { put.replicas.node(at: $0) }, ownDisk: put.ownDisk, total: total,
+            asked: put.replicas.all.map { put.replicas.node(at: $0) }, localDisk: put.localDisk, total: total,
             wasHedged: false)
         self.event(.slow(slow))
     }
@@ -61,7 +61,7 @@ extension Node {
         let slow = SlowRequest(
             operation: .get, bucket: get.name.bucket, token: get.name.token, needed: get.machine.needed,
             got: get.machine.answered.count, isDone: isDone, asked: get.replicas.all.map { get.replicas.node(at: $0) },
-            ownDisk: get.ownDisk, total: total, wasHedged: get.hedged)
+            localDisk: get.localDisk, total: total, wasHedged: get.hedged)
         self.event(.slow(slow))
     }
 

@@ -128,7 +128,7 @@ package struct Inbox {
     package func hasSegments(_ names: [ObjectName]) -> Bool { names.allSatisfy(self.knownSegments.contains) }
 
     /// Makes a record wait for its segments, at most until `deadline`.
-    package mutating func hold(_ item: Item, for segments: [ObjectName], until deadline: Instant) {
+    package mutating func delay(_ item: Item, for segments: [ObjectName], until deadline: Instant) {
         self.heads.append(Head(item: item, missing: segments, deadline: deadline))
     }
 

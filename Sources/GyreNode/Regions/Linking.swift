@@ -69,7 +69,7 @@ extension Node {
     // MARK: - The handshake
 
     /// Made of the ring, so that members which are asked at the same time come to the same.
-    private var ownRecord: RegionRecord {
+    private var localRecord: RegionRecord {
         let members = self.membership.members.filter { $0.state != .removed }
         return self.regions.own
             ?? RegionRecord(
@@ -79,7 +79,7 @@ extension Node {
     }
 
     private func hello(over connection: RemoteConnection, invites: String = "", isNewLink: Bool = false) -> LinkHello {
-        let own = self.ownRecord
+        let own = self.localRecord
         let access = self.access.spread.table.linkAccess
         // An older program would accept a new link without the check for conflicts.
         let needed = isNewLink && self.checksNewLinks ? max(self.diskFormat, .clusterIdentity) : self.diskFormat
@@ -89,7 +89,7 @@ extension Node {
             invites: invites, partitions: UInt64(self.options.partitionCount),
             format: UInt64(self.membership.me.format.rawValue),
             diskFormat: UInt64(needed.rawValue), access: access.text,
-            lives: self.regions.lives, tieBreaker: connection.tieBreaker)
+            incarnations: self.regions.incarnations, tieBreaker: connection.tieBreaker)
     }
 
     /// False only where the simulator stands in for an older program.
@@ -109,7 +109,7 @@ extension Node {
         guard hello.invites.isEmpty else { return self.onInvitation(hello, over: connection) }
         guard connection.survey == nil else { return self.close(connection) }
         // The member that accepted the link may have ended before its disk had that.
-        let own = self.ownRecord
+        let own = self.localRecord
         if state.staged.records.isEmpty, self.linkObstacle == nil,
             hello.table.contains(where: { ($0.name, $0.region, $0.isRemoved) == (own.name, own.region, false) })
         {

@@ -32,7 +32,7 @@ extension Node {
             if state.inbox.hasSegments(named) {
                 self.merge(item)
             } else {
-                state.inbox.hold(item, for: named, until: self.now.instant.advanced(by: .seconds(5)))
+                state.inbox.delay(item, for: named, until: self.now.instant.advanced(by: .seconds(5)))
             }
         }
     }
@@ -94,13 +94,13 @@ extension Node {
         let tag = self.insertPut(
             .write(write), write,
             Admission(
-                target: .region(arrival.tag, place: place), replicas: replicas, ownPlace: own, isSloppy: isSloppy,
+                target: .region(arrival.tag, place: place), replicas: replicas, localIndex: own, isSloppy: isSloppy,
                 needed: needed, primariesNeeded: 0, deadline: self.now.instant.advanced(by: .seconds(5))))
         // The others get what stands here. What came may be older than a tombstone, and would reach them behind this node's marker.
         guard isSame else {
             return self.store(.update(StorageTag(rawValue: tag), name, .delete(seen: .blind)))
         }
-        self.onOwnWrite(tag, .updated(record, digest, context: VersionVector(), change: nil))
+        self.onLocalWrite(tag, .updated(record, digest, context: VersionVector(), change: nil))
     }
 
     /// The put of a record, or the get of a segment, has its answer.

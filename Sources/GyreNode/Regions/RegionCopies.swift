@@ -16,20 +16,20 @@ extension Node {
     private static let rivalsMax = 8
 
     /// Records the present life. This must precede its first lease, or a crash would hide that the disk was put back.
-    mutating func keepLife() {
+    mutating func storeIncarnation() {
         guard let document = self.regions.startDocument.take() else { return }
-        self.store(.keep(self.diskTag(.region(.lifeKept)), document: .regions, document.fieldBytes))
+        self.store(.keep(self.diskTag(.region(.isIncarnationStored)), document: .regions, document.fieldBytes))
     }
 
     /// Nil if the sender of `hello` is the only process of its node, and its disk has all that it has reported.
     mutating func copyObjection(to hello: LinkHello) -> CopyObjection? {
         guard let remote = self.regions[hello.region] else { return nil }
-        let life = hello.lives.last?.number ?? 0
-        if let open = remote.connection(to: hello.node), open.hello?.lives.last?.number ?? 0 != life {
-            return self.objection(toRival: life, of: open)
+        let incarnation = hello.incarnations.last?.number ?? 0
+        if let open = remote.connection(to: hello.node), open.hello?.incarnations.last?.number ?? 0 != incarnation {
+            return self.objection(toRival: incarnation, of: open)
         }
         guard let known = remote.note.nodes.first(where: { $0.member.node == hello.node }),
-            known.isAhead(of: hello.lives)
+            known.isAhead(of: hello.incarnations)
         else { return nil }
         let disk = "the disk of \(known.member.name) in region \(remote.record.region) was restored from an older copy"
         // A node that has stayed connected since the lost state was reported proves that the region as a whole was not put back.
@@ -46,13 +46,13 @@ extension Node {
 
     /// The rival is a copy if the connected process has answered a ping that was sent after the rival's first hello: both ran at the
     /// same time. If the node has merely restarted, the old connection falls silent and is closed.
-    private mutating func objection(toRival life: UInt64, of open: RemoteConnection) -> CopyObjection {
+    private mutating func objection(toRival incarnation: UInt64, of open: RemoteConnection) -> CopyObjection {
         let reason = "region \(self.regions.name) is still connected to another process that has this node's identity"
-        if let firstHello = open.rivals[life] {
+        if let firstHello = open.rivals[incarnation] {
             return CopyObjection(reason: reason, cause: open.answeredPing > firstHello ? .copy : nil)
         }
         if open.rivals.count >= Self.rivalsMax { open.rivals = [:] }
-        open.rivals[life] = self.now.instant
+        open.rivals[incarnation] = self.now.instant
         return CopyObjection(reason: reason)
     }
 

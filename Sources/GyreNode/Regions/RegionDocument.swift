@@ -12,25 +12,27 @@ package struct RegionDocumentError: Error, CustomStringConvertible {
 struct RemoteNode: Field, Equatable {
     var member: RemoteMember
     /// Its last life that was heard, the ceiling of its dots then, and what its program read; all 0 before that.
-    var life: UInt64 = 0
+    var incarnation: UInt64 = 0
     var ceiling: UInt64 = 0
     var format: UInt64 = 0
 
     init(_ member: RemoteMember) { self.member = member }
 
     /// Whether a disk with that past lacks what this node has heard of it.
-    func isAhead(of lives: [NodeLife]) -> Bool {
-        guard let index = lives.firstIndex(where: { $0.number == self.life }) else {
-            return self.life != 0 && lives.contains { $0.floor < self.ceiling }
+    func isAhead(of incarnations: [NodeIncarnation]) -> Bool {
+        guard let index = incarnations.firstIndex(where: { $0.number == self.incarnation }) else {
+            return self.incarnation != 0 && incarnations.contains { $0.floor < self.ceiling }
         }
-        return lives[(index + 1)...].contains { $0.floor < self.ceiling }
+        return incarnations[(index + 1)...].contains { $0.floor < self.ceiling }
     }
 
-    func encode(into writer: inout ByteWriter) { writer.write(self.member, self.life, self.ceiling, self.format) }
+    func encode(into writer: inout ByteWriter) {
+        writer.write(self.member, self.incarnation, self.ceiling, self.format)
+    }
 
     init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.member = try reader.read()
-        self.life = try reader.read()
+        self.incarnation = try reader.read()
         self.ceiling = try reader.read()
         self.format = try reader.read()
     }
@@ -66,11 +68,11 @@ struct RegionNote: Field, Equatable {
 
 /// The document `regions`. Pure value.
 struct RegionDocument: Field, Equatable {
-    static let livesMax = 32
+    static let incarnationsMax = 32
 
     var name = ""
     var table: [RegionRecord] = []
-    var lives: [NodeLife] = []
+    var incarnations: [NodeIncarnation] = []
     var losses: UInt64 = 0
     /// What is left of `RegionOptions.watchSpan`, in 24ths.
     var watchedFor: UInt64 = 0
@@ -79,7 +81,7 @@ struct RegionDocument: Field, Equatable {
     var fills: [FirstFill] = []
 
     func encode(into writer: inout ByteWriter) {
-        writer.write(self.name, self.table, self.lives, self.losses, self.watchedFor, self.notes)
+        writer.write(self.name, self.table, self.incarnations, self.losses, self.watchedFor, self.notes)
         if !self.fills.isEmpty { writer.write(self.fills) }
     }
 }
@@ -87,7 +89,7 @@ struct RegionDocument: Field, Equatable {
 extension RegionDocument {
     init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(
-            name: reader.read(), table: reader.read(), lives: reader.read(), losses: reader.read(),
+            name: reader.read(), table: reader.read(), incarnations: reader.read(), losses: reader.read(),
             watchedFor: reader.read(), notes: reader.read())
         if reader.readableBytes > 0 { self.fills = try reader.read() }
     }

@@ -159,7 +159,7 @@ final class RegionState {
     /// Sorted as their records.
     var remotes: [RemoteRegion] = []
     var fills: FirstFills
-    var lives: [NodeLife]
+    var incarnations: [NodeIncarnation]
     /// The document from the disk with the present life added, until it is written back; nil without links.
     var startDocument: RegionDocument?
     /// The document that the disk has; nil before the first of this life.
@@ -203,12 +203,15 @@ final class RegionState {
     var hasWork = false
     private var lastTag: UInt64
 
-    init(_ document: RegionDocument, life: UInt64, floor: UInt64, options: RegionOptions) {
+    init(_ document: RegionDocument, incarnation: UInt64, floor: UInt64, options: RegionOptions) {
         self.name = document.name
         self.losses = document.losses
         self.fills = FirstFills(document.fills)
-        self.lastTag = life
-        self.lives = document.lives.suffix(RegionDocument.livesMax - 1) + [NodeLife(number: life, floor: floor)]
+        self.lastTag = incarnation
+        self.incarnations =
+            document.incarnations.suffix(RegionDocument.incarnationsMax - 1) + [
+                NodeIncarnation(number: incarnation, floor: floor)
+            ]
         self.standing = LinkStanding(isSettled: document.table.count { !$0.isRemoved } < 2)
         self.table = RecordTable()
         _ = self.table.merge(sorted: document.table)
@@ -219,7 +222,7 @@ final class RegionState {
         }
         guard !self.remotes.isEmpty else { return }
         var started = document
-        started.lives = self.lives
+        started.incarnations = self.incarnations
         self.startDocument = started
     }
 
@@ -263,7 +266,7 @@ enum RegionWork {
     case read(Shipment, for: RemoteRegion)
     case merge(Arrival, place: Int)
     case inspect(PendingReplay)
-    case lifeKept
+    case isIncarnationStored
 }
 
 extension MemberRecord {

@@ -159,7 +159,7 @@ extension Node {
             remote.note.oldest = remote.oldest
         }
         let document = RegionDocument(
-            name: state.name, table: state.staged.records, lives: state.lives, losses: state.losses,
+            name: state.name, table: state.staged.records, incarnations: state.incarnations, losses: state.losses,
             watchedFor: self.watchedParts,
             notes: state.remotes.map(\.note), fills: self.writableFills)
         guard document != state.kept else { return }

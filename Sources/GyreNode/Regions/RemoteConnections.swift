@@ -63,7 +63,7 @@ extension Node {
         // Before any record: who may read it, and how.
         self.greetWithAccess(hello.node)
         self.greetWithBuckets(hello.node)
-        if let view = self.ownView { self.tell(hello.node, .view(view)) }
+        if let view = self.localView { self.tell(hello.node, .view(view)) }
         self.ping(connection)
         self.tombstones.interrupt(by: hello.node, &self)
     }
@@ -84,7 +84,7 @@ extension Node {
     /// Wanted every second.
     mutating func continueConnections() {
         let state = self.regions
-        let view = self.ownView
+        let view = self.localView
         let obstacle = self.linkObstacle
         for connection in state.connections.values.sorted(by: { $0.number < $1.number }) {
             if self.now.instant.since(connection.heardAt) > Self.remoteSilenceMost {
@@ -122,7 +122,7 @@ extension Node {
         }
     }
 
-    private var ownView: RegionView? {
+    private var localView: RegionView? {
         guard self.ringChange.state.version > 0 else { return nil }
         let ring = RingState(
             version: self.ringChange.state.version, base: self.ring.members, next: nil,
@@ -210,7 +210,7 @@ extension Node {
             self.clocks.cluster.observe(HybridTime(rawValue: date), at: self.now)
             if let index = remote.note.nodes.firstIndex(where: { $0.member.node == hello.node }) {
                 remote.note.nodes[index].ceiling = max(remote.note.nodes[index].ceiling, ceiling)
-                remote.note.nodes[index].life = hello.lives.last?.number ?? 0
+                remote.note.nodes[index].incarnation = hello.incarnations.last?.number ?? 0
                 remote.note.nodes[index].format = hello.format
                 remote.pingedAt[hello.node] = self.now.instant
             }

@@ -116,16 +116,16 @@ extension Node {
 
     /// Lets a request wait until the cluster has formed; false when it can be looked at now. One that another node hands on waits as
     /// well: that one knows already that the cluster has formed, and this one is about to.
-    mutating func waits(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
+    mutating func deferIfForming(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
         guard self.isForming, self.early.count < EarlyRequest.countMax else {
             return false
         }
         let span = min(max(timeout, .milliseconds(1)), self.options.timeoutMost)
-        let patience = span / 10 * 9
+        let waitMax = span / 10 * 9
         self.early.append(
             EarlyRequest(
                 target: target, request: request, trace: self.traces.incoming,
-                deadline: self.now.instant.advanced(by: patience)))
+                deadline: self.now.instant.advanced(by: waitMax)))
         return true
     }
 

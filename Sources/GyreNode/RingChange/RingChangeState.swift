@@ -20,7 +20,7 @@ package struct RingChangeOptions: Hashable, Sendable {
     /// How long a wish must stand before the owner with the lowest identity proposes it, so that several go into one change.
     package var settleDelay = TimeSpan.milliseconds(200)
     /// How long other owners leave it to that one.
-    package var patience = TimeSpan.seconds(3)
+    package var proposalDelay = TimeSpan.seconds(3)
     /// How long the members of a new cluster must be the same before it has formed.
     package var formingDelay = TimeSpan.seconds(1)
     /// How often one random peer is told the hash of what is known of the ring.
@@ -161,8 +161,8 @@ struct RingChangeState {
     var askAt = Instant.start
     /// No look before this; who was wanted when last looked, and since when.
     var lookAt = Instant.start
-    var wish: [RingMember] = []
-    var wishSince = Instant.start
+    var pendingOwners: [RingMember] = []
+    var pendingSince = Instant.start
     /// The rings of `state`, substitutes included.
     var baseRing: Ring
     var nextRing: Ring?
@@ -217,7 +217,7 @@ struct RingChangeState {
         self.state = RingState()
         self.staged = RingState()
         self.isConfirmed = false
-        self.wish = []
+        self.pendingOwners = []
         self.sync = nil
         self.versions = [:]
         self.quorums = nil

@@ -236,7 +236,7 @@ extension Node {
         self.continueSync()
         self.continueChange()
         self.continueTakeover()
-        self.continueWish(random: &random)
+        self.proposeChangeIfDue(random: &random)
         self.continueHandovers()
         self.finishLeaving()
         self.answerEarly()
@@ -328,7 +328,7 @@ extension Node {
         return wanted
     }
 
-    private mutating func continueWish(random: inout SeededRandom) {
+    private mutating func proposeChangeIfDue(random: inout SeededRandom) {
         let state = self.ringChange.state
         guard self.ringChange.staged == state, !self.draining else { return }
         if state.version == 0 { return self.continueForming(random: &random) }
@@ -338,7 +338,7 @@ extension Node {
         let needsID = state.clusterID == nil && self.knowsAllOwners && self.tryToAdopt(.clusterIdentity)
         // A cluster from before IDs gets one by a change that leaves its owners as they are.
         guard state.next == nil, let wanted = self.wantedOwners ?? (needsID ? state.base : nil) else {
-            self.ringChange.wish = []
+            self.ringChange.pendingOwners = []
             return
         }
         guard let rank = self.rank(among: self.baseOwners), self.hasWaited(for: wanted, rank) else { return }
@@ -355,15 +355,15 @@ extension Node {
         return acting.firstIndex(of: self.me)
     }
 
-    mutating func hasWaited(for wish: [RingMember], _ rank: Int, least: TimeSpan? = nil) -> Bool {
-        if self.ringChange.wish != wish {
-            self.ringChange.wish = wish
-            self.ringChange.wishSince = self.now.instant
+    mutating func hasWaited(for pendingOwners: [RingMember], _ rank: Int, least: TimeSpan? = nil) -> Bool {
+        if self.ringChange.pendingOwners != pendingOwners {
+            self.ringChange.pendingOwners = pendingOwners
+            self.ringChange.pendingSince = self.now.instant
             return false
         }
         let settle = least ?? self.options.ringChange.settleDelay
-        let patience = self.options.ringChange.patience * Int64(rank)
-        return self.now.instant.since(self.ringChange.wishSince).nanoseconds >= settle.nanoseconds
-            + patience.nanoseconds
+        let rankDelay = self.options.ringChange.proposalDelay * Int64(rank)
+        return self.now.instant.since(self.ringChange.pendingSince).nanoseconds >= settle.nanoseconds
+            + rankDelay.nanoseconds
     }
 }

@@ -38,7 +38,7 @@ extension Node {
         let base = self.ringChange.baseRing
         var sync = RingSync(plan: plan, purpose: purpose, waiting: [:], began: self.now.instant)
         var part = ComparisonPlan(
-            purpose: purpose, coordinator: self.me, pairs: [], patientUntil: .distantFuture)
+            purpose: purpose, coordinator: self.me, pairs: [], retryUntil: .distantFuture)
         let holders = self.possibleHolders
         var fromOthers: [Int: [NodeID]] = [:]
         var gainedByAll = 0
@@ -308,7 +308,7 @@ extension Node {
     /// How long a witness must have known of the ban: longer than its disk should take to keep it, which nobody tells here.
     private static let keepingTime = TimeSpan.seconds(1)
     /// How long a banned node waits for a witness, at most, after it might have ended.
-    private static let witnessPatience = TimeSpan.seconds(60)
+    private static let witnessTimeout = TimeSpan.seconds(60)
 
     /// The most nodes dialled at once to tell them.
     private static let farewellDialsMax = 16
@@ -343,7 +343,7 @@ extension Node {
             self.ringChange.endAt = self.now.instant.advanced(by: .seconds(2))
             return
         }
-        let isWitnessed = self.isRemovalConfirmed || self.now.instant >= end.advanced(by: Self.witnessPatience)
+        let isWitnessed = self.isRemovalConfirmed || self.now.instant >= end.advanced(by: Self.witnessTimeout)
         guard self.now.instant >= end, isWitnessed else {
             // One peer that has heard may stop before it tells the others, or keeps it, and nobody else would ever know.
             guard self.now.instant >= self.ringChange.farewellAt else { return }

@@ -75,7 +75,7 @@ extension Node {
         counters.append(StatusReport.Counter(name: "storage_tombstones", value: figures.tombstones))
         counters.append(StatusReport.Counter(name: "tombstones_wait_for", value: UInt64(self.collectorsMissing)))
         counters.append(StatusReport.Counter(name: "slow_peers", value: UInt64(self.slowPeers.count)))
-        let ahead = self.clocks.cluster.ownDifference
+        let ahead = self.clocks.cluster.localDifference
         if let room = self.disk.room {
             counters.append(StatusReport.Counter(name: StatusReport.diskFree, value: room.freeBytes))
             counters.append(StatusReport.Counter(name: StatusReport.diskSize, value: room.sizeBytes))

@@ -78,7 +78,7 @@ extension Node {
             progress.stage = round.stage
             progress.mayHaveKeys = round.mayHaveKeys
         }
-        guard self.strictness.switchover.noteOwn(progress, me: self.me, at: self.now.instant) else { return }
+        guard self.strictness.switchover.noteLocal(progress, me: self.me, at: self.now.instant) else { return }
         for node in self.peers.connected where node != self.me { self.send(node, .strictness(.progress(progress))) }
     }
 
@@ -149,7 +149,7 @@ extension Node {
     private mutating func planSwitchRepair() -> ExchangePurpose {
         self.strictness.switchover.repairCount += 1
         let purpose = ExchangePurpose.strictSwitch(number: self.strictness.switchover.repairCount)
-        var plan = ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: [], patientUntil: .distantFuture)
+        var plan = ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: [], retryUntil: .distantFuture)
         let count = self.options.partitionCount
         // Nodes begin at different partitions, or they would send the same records at the same time.
         let first = Int(StableHash.xxh3(self.me.rawValue) % UInt64(count))

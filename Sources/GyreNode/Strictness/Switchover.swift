@@ -49,7 +49,7 @@ struct Switchover {
     }
 
     /// Records this node's progress, and returns whether it must be sent to the peers.
-    mutating func noteOwn(_ progress: SwitchProgress, me: NodeID, at now: Instant) -> Bool {
+    mutating func noteLocal(_ progress: SwitchProgress, me: NodeID, at now: Instant) -> Bool {
         let isNews = self.progress[me, default: SwitchProgress()] != progress
         self.note(progress, of: me)
         guard isNews || (progress != SwitchProgress() && now >= self.resendAt) else { return false }

@@ -277,7 +277,7 @@ package struct ClusterClock: Sendable {
     // MARK: - Operators
 
     /// How far this node's own clock is ahead of the cluster's, in milliseconds; negative when it is behind.
-    package var ownDifference: Int64 { self.readings[0].origin - self.dating }
+    package var localDifference: Int64 { self.readings[0].origin - self.dating }
 
     /// The clocks that differ from the cluster's by more than a second since this was last asked, and those that no longer do.
     package mutating func newDifferences() -> [Difference] {

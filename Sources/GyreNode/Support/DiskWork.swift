@@ -171,7 +171,7 @@ extension Node {
         case .figures: self.onFigures(outcome)
         case .inspect(let work, let target): self.onInspectRead(work, target: target, outcome)
         case .list(let node, let tag, let question, let countMax, let rest):
-            self.onListedOwn(question, for: node, tag, countMax: countMax, rest: rest, outcome)
+            self.onListedLocally(question, for: node, tag, countMax: countMax, rest: rest, outcome)
         case .hint(let work): self.handoff.onDiskReply(work, outcome, &self)
         case .fallback(let work): self.onFallbackWork(work, outcome)
         case .exchange(let work): self.exchanges.onDiskReply(work, outcome, &self)

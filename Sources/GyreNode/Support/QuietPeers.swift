@@ -4,7 +4,7 @@ import GyreBase
 /// requests go past them (docs/internals/membership.md). One that is merely slow answers probes, and is waited for.
 struct QuietPeers {
     /// How often a request that waits looks whether its peers say anything.
-    static let patience = TimeSpan.milliseconds(250)
+    static let checkInterval = TimeSpan.milliseconds(250)
     /// So long is a peer waited for where nobody can stand in for it. With the first look, a request is answered within 2 s.
     static let most = TimeSpan.milliseconds(1_500)
 

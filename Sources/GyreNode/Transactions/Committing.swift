@@ -6,78 +6,86 @@ import NIOCore
 
 /// The coordinator's side of a commit: records, votes, the proposal, and hints for owners that took no part.
 extension Node {
-    mutating func commit(_ own: Coordination, _ writes: [WriteRequest]) {
-        do { for write in writes { try self.makeRecord(of: write, in: own) } } catch { return self.abort(own, error) }
+    mutating func commit(_ coordination: Coordination, _ writes: [WriteRequest]) {
+        do { for write in writes { try self.makeRecord(of: write, in: coordination) } } catch {
+            return self.abort(coordination, error)
+        }
         // The next attempt closes the promise when it reads the key.
-        guard !own.leavesPromiseOpen else { return self.abort(own, .conflict) }
-        guard own.isCarried(by: { own.holder($0) != nil }) else { return self.failForOwners(own) }
-        let full = own.holders.filter { !self.hasRoom(at: $0, for: own) }
+        guard !coordination.leavesPromiseOpen else { return self.abort(coordination, .conflict) }
+        guard coordination.isCarried(by: { coordination.holder($0) != nil }) else {
+            return self.failForOwners(coordination)
+        }
+        let full = coordination.holders.filter { !self.hasRoom(at: $0, for: coordination) }
         guard
-            full.isEmpty || own.isCarried(by: { node in own.holder(node) != nil && !full.contains { $0.node == node } })
+            full.isEmpty
+                || coordination.isCarried(by: { node in
+                    coordination.holder(node) != nil && !full.contains { $0.node == node }
+                })
         else {
-            let failure: Failure = self.includeSlowOwners(after: own) ? .conflict : .diskFull
-            return self.abort(own, failure)
+            let failure: Failure = self.includeSlowOwners(after: coordination) ? .conflict : .diskFull
+            return self.abort(coordination, failure)
         }
-        if let first = own.keys.first(where: { $0.record != nil })?.replicas {
-            own.parties = Parties(holders: own.holders.map(\.node), deciders: first.readPlaces.map(first.node))
+        if let first = coordination.keys.first(where: { $0.record != nil })?.replicas {
+            coordination.parties = Parties(
+                holders: coordination.holders.map(\.node), deciders: first.readPlaces.map(first.node))
         }
-        own.phase = .voting
-        own.deadline = self.now.instant.advanced(by: Self.waitMost).advanced(by: own.transferTime * 2)
-        guard !own.holders.isEmpty else { return self.end(own, .transacted) }
-        guard let parties = own.parties else {
-            if own.hasDeferredReads { return self.validateReads(of: own) }
-            for holder in own.holders { self.ask(holder, own, .check(grant: holder.grant ?? 0)) }
+        coordination.phase = .voting
+        coordination.deadline = self.now.instant.advanced(by: Self.waitMost).advanced(by: coordination.transferTime * 2)
+        guard !coordination.holders.isEmpty else { return self.end(coordination, .transacted) }
+        guard let parties = coordination.parties else {
+            if coordination.hasDeferredReads { return self.validateReads(of: coordination) }
+            for holder in coordination.holders { self.ask(holder, coordination, .check(grant: holder.grant ?? 0)) }
             return
         }
-        if self.mayCombineCommit(of: own) { own.combined = CombinedCommit() }
-        for holder in own.holders where own.combined == nil || holder.node == self.me {
-            self.askToPrepare(holder, own, parties)
+        if self.mayCombineCommit(of: coordination) { coordination.combined = CombinedCommit() }
+        for holder in coordination.holders where coordination.combined == nil || holder.node == self.me {
+            self.askToPrepare(holder, coordination, parties)
         }
     }
 
-    mutating func askToPrepare(_ holder: Coordination.Holder, _ own: Coordination, _ parties: Parties) {
-        let records = own.records(of: holder)
+    mutating func askToPrepare(_ holder: Coordination.Holder, _ coordination: Coordination, _ parties: Parties) {
+        let records = coordination.records(of: holder)
         let grant = holder.grant ?? 0
-        if let name = records.first?.name, own.bytes <= Self.timedBytesMax {
-            self.time(.write, own.id.number, of: name, at: holder.node)
+        if let name = records.first?.name, coordination.bytes <= Self.timedBytesMax {
+            self.time(.write, coordination.id.number, of: name, at: holder.node)
         }
-        let reads = self.readsToValidate(at: holder, in: own)
-        let completesQuorum = own.combined != nil && holder.node != self.me
+        let reads = self.readsToValidate(at: holder, in: coordination)
+        let completesQuorum = coordination.combined != nil && holder.node != self.me
         guard completesQuorum || !reads.isEmpty else {
-            return self.ask(holder, own, .prepare(grant: grant, parties, records, need: own.diskNeed))
+            return self.ask(holder, coordination, .prepare(grant: grant, parties, records, need: coordination.diskNeed))
         }
         let preparation = VoteRequest.Preparation(
-            parties: parties, records: records, need: own.diskNeed, completesQuorum: completesQuorum)
-        self.ask(holder, own, .vote(VoteRequest(grant: grant, reads: reads, preparation: preparation)))
+            parties: parties, records: records, need: coordination.diskNeed, completesQuorum: completesQuorum)
+        self.ask(holder, coordination, .vote(VoteRequest(grant: grant, reads: reads, preparation: preparation)))
     }
 
     /// Whether a holder's disk takes its records, as far as this node knows.
-    private func hasRoom(at holder: Coordination.Holder, for own: Coordination) -> Bool {
+    private func hasRoom(at holder: Coordination.Holder, for coordination: Coordination) -> Bool {
         guard let room = holder.fullDisk else {
-            return holder.node != self.me || self.disk.fits(transaction: own.records(of: holder))
+            return holder.node != self.me || self.disk.fits(transaction: coordination.records(of: holder))
         }
-        let records = own.records(of: holder)
-        return room.takes(records.map(\.record), own.diskNeed) && room.fits(transaction: records)
+        let records = coordination.records(of: holder)
+        return room.takes(records.map(\.record), coordination.diskNeed) && room.fits(transaction: records)
     }
 
     /// Applies a write to what all holders have, under the dot of one of them. That one has issued no other dot for the key since it was read.
-    private mutating func makeRecord(of write: WriteRequest, in own: Coordination) throws(Failure) {
-        guard let place = own.places[write.name], let read = own.keys[place].read else {
+    private mutating func makeRecord(of write: WriteRequest, in coordination: Coordination) throws(Failure) {
+        guard let place = coordination.places[write.name], let read = coordination.keys[place].read else {
             throw .badRequest("a transaction cannot write a key that it has not read")
         }
         if let failure = self.refusal(of: write) { throw failure }
-        let (replicas, quorums) = (own.keys[place].replicas, own.keys[place].quorums)
+        let (replicas, quorums) = (coordination.keys[place].replicas, coordination.keys[place].quorums)
         let needed = self.needed(by: write, in: quorums)?.all ?? quorums.each(\.writes)
         let tally = needed.tally(self.reachablePlaces(replicas), in: replicas.lists)
         guard tally.isEnough else { throw tally.failure }
-        own.keys[place].least = own.keys[place].least.raised(to: needed)
+        coordination.keys[place].least = coordination.keys[place].least.raised(to: needed)
         var update = Update.delete(seen: write.seen)
-        let proposal = own.keys[place].proposal
+        let proposal = coordination.keys[place].proposal
         let limited = proposal == nil ? write : .put(write.asPut(limitedTo: read.record))
         if case .put(let put) = self.prepared(limited, after: read.record, at: read.at, latest: read.latest) {
             let isEnding = put.metadata.isEnding
-            if !isEnding { own.diskNeed = min(own.diskNeed, put.diskNeed) }
-            var holders = replicas.readPlaces.compactMap { own.holder(replicas.node(at: $0)) }.filter {
+            if !isEnding { coordination.diskNeed = min(coordination.diskNeed, put.diskNeed) }
+            var holders = replicas.readPlaces.compactMap { coordination.holder(replicas.node(at: $0)) }.filter {
                 let hasRoom = $0.fullDisk?.coordinates(put.diskNeed, bytes: put.value.readableBytes) ?? true
                 return $0.dot != nil && (hasRoom || isEnding)
             }
@@ -88,7 +96,7 @@ extension Node {
                 if !preferred.isEmpty { holders = preferred }
             }
             if let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot {
-                if !own.authors.contains(author.node) { own.authors.append(author.node) }
+                if !coordination.authors.contains(author.node) { coordination.authors.append(author.node) }
                 update = self.update(for: put, dot, proposal: proposal)
             } else {
                 // Older programs give no dots when their disks are full, and must still delete.
@@ -100,80 +108,87 @@ extension Node {
         }
         // Fails where the author's lock has ended, and a later dot of it was read.
         guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .conflict }
-        own.keys[place].record = record
-        own.bytes += record.readableBytes
-        guard own.bytes <= TransactionLimits.bytesMax else {
+        coordination.keys[place].record = record
+        coordination.bytes += record.readableBytes
+        guard coordination.bytes <= TransactionLimits.bytesMax else {
             throw .tooLarge(limit: UInt64(TransactionLimits.bytesMax))
         }
     }
 
     /// A holder has prepared, or its locks still stand. With `hasAccepted`, it needs no proposal.
-    mutating func onYes(_ own: Coordination, from node: NodeID, hasAccepted: Bool = false) {
-        guard [.voting, .deciding, .committed].contains(own.phase), let holder = own.holder(node), !holder.hasVoted
+    mutating func onYes(_ coordination: Coordination, from node: NodeID, hasAccepted: Bool = false) {
+        guard [.voting, .deciding, .committed].contains(coordination.phase), let holder = coordination.holder(node),
+            !holder.hasVoted
         else { return }
         (holder.hasVoted, holder.question) = (true, nil)
-        if own.phase == .committed { return self.hintMissing(own) }
-        if own.phase == .deciding, let parties = own.parties, parties.deciders.contains(node) {
-            if !hasAccepted { self.tell(node, own.id, .accept(parties, .first)) }
-            self.onCombinedVote(own)
+        if coordination.phase == .committed { return self.hintMissing(coordination) }
+        if coordination.phase == .deciding, let parties = coordination.parties, parties.deciders.contains(node) {
+            if !hasAccepted { self.tell(node, coordination.id, .accept(parties, .first)) }
+            self.onCombinedVote(coordination)
         }
-        if own.phase == .voting, own.combined != nil, let parties = own.parties {
+        if coordination.phase == .voting, coordination.combined != nil, let parties = coordination.parties {
             invariant(node == self.me, "a holder has voted before it was asked")
-            return self.proposeCombinedCommit(own, parties)
+            return self.proposeCombinedCommit(coordination, parties)
         }
-        guard own.phase == .voting, own.isCarried(by: { own.holder($0)?.hasVoted ?? false }) else { return }
-        guard let parties = own.parties else {
-            self.letGo(own)
-            return self.end(own, .transacted)
+        guard coordination.phase == .voting, coordination.isCarried(by: { coordination.holder($0)?.hasVoted ?? false })
+        else { return }
+        guard let parties = coordination.parties else {
+            self.releaseGrants(coordination)
+            return self.end(coordination, .transacted)
         }
-        (own.phase, own.deadline) = (.deciding, self.now.instant.advanced(by: Self.waitMost))
-        self.proposeCommit(of: own.id, parties, to: parties.deciders.filter { own.holder($0)?.hasVoted ?? false })
+        (coordination.phase, coordination.deadline) = (.deciding, self.now.instant.advanced(by: Self.waitMost))
+        self.proposeCommit(
+            of: coordination.id, parties, to: parties.deciders.filter { coordination.holder($0)?.hasVoted ?? false })
     }
 
     /// A holder will never prepare the transaction.
-    mutating func onDeclined(_ own: Coordination, from node: NodeID, hasOtherRecords: Bool) {
-        if hasOtherRecords, let holder = own.holder(node) { self.noteDifference(at: holder, in: own) }
-        if self.abortIfAllDeclined(own, latest: node) { return }
+    mutating func onDeclined(_ coordination: Coordination, from node: NodeID, hasOtherRecords: Bool) {
+        if hasOtherRecords, let holder = coordination.holder(node) { self.noteDifference(at: holder, in: coordination) }
+        if self.abortIfAllDeclined(coordination, latest: node) { return }
         // The next attempt repairs the holder, so it need not pause as it does for missing owners.
-        if hasOtherRecords, own.phase == .voting, !own.isCarried(by: { $0 != node && own.holder($0) != nil }) {
-            return self.abort(own, .conflict)
+        if hasOtherRecords, coordination.phase == .voting,
+            !coordination.isCarried(by: { $0 != node && coordination.holder($0) != nil })
+        {
+            return self.abort(coordination, .conflict)
         }
-        self.passBy(node, in: own)
+        self.passBy(node, in: coordination)
     }
 
-    mutating func onDecided(_ own: Coordination, _ outcome: TransactionOutcome) {
-        switch (own.phase, outcome) {
-        case (.voting, .abort): self.abort(own, .conflict)
-        case (.deciding, .abort) where self.isAbortCertain(of: own): self.end(own, .failed(.conflict))
+    mutating func onDecided(_ coordination: Coordination, _ outcome: TransactionOutcome) {
+        switch (coordination.phase, outcome) {
+        case (.voting, .abort): self.abort(coordination, .conflict)
+        case (.deciding, .abort) where self.isAbortCertain(of: coordination): self.end(coordination, .failed(.conflict))
         case (.deciding, .abort):
             // It may be that of a recovery which came after a commit was forgotten.
-            self.end(own, .failed(.unknown(needed: UInt8(self.quorum.majority), got: 0)))
+            self.end(coordination, .failed(.unknown(needed: UInt8(self.quorum.majority), got: 0)))
         case (.deciding, .commit):
             self.counters.transactionsCommitted += 1
-            (own.phase, own.lookAt) = (.committed, self.now.instant)
-            own.deadline = self.now.instant.advanced(by: self.options.lateWriteTimeout).advanced(by: own.transferTime)
-            self.reply(own, .transacted)
-            self.hintMissing(own)
+            (coordination.phase, coordination.lookAt) = (.committed, self.now.instant)
+            coordination.deadline = self.now.instant.advanced(by: self.options.lateWriteTimeout).advanced(
+                by: coordination.transferTime)
+            self.reply(coordination, .transacted)
+            self.hintMissing(coordination)
         default: break
         }
     }
 
     /// A commit is forgotten only after every holder has learned of it. If this node is a holder, none was forgotten.
-    private func isAbortCertain(of own: Coordination) -> Bool {
+    private func isAbortCertain(of coordination: Coordination) -> Bool {
         // After the deadline, the others may have removed this node, and have finished without it.
-        self.now.instant < own.deadline && own.parties?.holders.contains(self.me) == true
+        self.now.instant < coordination.deadline && coordination.parties?.holders.contains(self.me) == true
     }
 
     /// Keeps the next piece of the records for owners that have not prepared them, once no vote is waited for.
-    mutating func hintMissing(_ own: Coordination) {
-        let areAllIn = own.holders.allSatisfy(\.hasVoted)
-        if areAllIn, own.passed.isEmpty { return self.end(own, .transacted) }
-        guard areAllIn || self.now.instant >= own.deadline, self.diskWork.count < self.options.inFlightMax / 2 else {
+    mutating func hintMissing(_ coordination: Coordination) {
+        let areAllIn = coordination.holders.allSatisfy(\.hasVoted)
+        if areAllIn, coordination.passed.isEmpty { return self.end(coordination, .transacted) }
+        guard areAllIn || self.now.instant >= coordination.deadline, self.diskWork.count < self.options.inFlightMax / 2
+        else {
             return
         }
-        for key in own.keys.suffix(TransactionState.pieceMax) {
+        for key in coordination.keys.suffix(TransactionState.pieceMax) {
             guard let record = key.record else { continue }
-            for node in key.replicas.owners where own.holder(node)?.hasVoted != true {
+            for node in key.replicas.owners where coordination.holder(node)?.hasVoted != true {
                 if node == self.me {
                     self.repair(key.name, at: node, with: record)
                 } else {
@@ -182,8 +197,8 @@ extension Node {
                 }
             }
         }
-        own.keys.removeLast(min(own.keys.count, TransactionState.pieceMax))
-        if own.keys.isEmpty { self.end(own, .transacted) }
+        coordination.keys.removeLast(min(coordination.keys.count, TransactionState.pieceMax))
+        if coordination.keys.isEmpty { self.end(coordination, .transacted) }
     }
 }
 

@@ -62,8 +62,10 @@ extension Node {
             self.announce(outcome, of: part)
             return self.forgetIfDone(part)
         }
-        if part.id.coordinator == self.me, let own = self.transactions.coordinated[part.id.number] {
-            if own.phase == .voting || self.awaitsQueuedAnswers(own, from: parties.deciders) { return }
+        if part.id.coordinator == self.me, let coordination = self.transactions.coordinated[part.id.number] {
+            if coordination.phase == .voting || self.awaitsQueuedAnswers(coordination, from: parties.deciders) {
+                return
+            }
         }
         let voters = self.voters(of: parties)
         guard !voters.nodes.isEmpty else { return self.forget(part) }
@@ -82,10 +84,12 @@ extension Node {
     }
 
     /// Whether the deciders are busy rather than failed. A recovery would then add to their queues, and abort the commit.
-    private mutating func awaitsQueuedAnswers(_ own: Coordination, from deciders: [NodeID]) -> Bool {
+    private mutating func awaitsQueuedAnswers(_ coordination: Coordination, from deciders: [NodeID]) -> Bool {
         let now = self.now.instant
         // The rest of the time is left for a recovery, in case a message was lost.
-        guard own.phase == .deciding, own.deadline.since(now) > Attempt.delay * 2 else { return false }
+        guard coordination.phase == .deciding, coordination.deadline.since(now) > Attempt.delay * 2 else {
+            return false
+        }
         return deciders.allSatisfy { node in
             node == self.me || self.isReachable(node) && self.peers.quiet.look(at: node, now) < Attempt.delay
         }

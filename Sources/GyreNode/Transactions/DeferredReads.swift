@@ -22,9 +22,9 @@ extension Node {
     private static let differingKeysMax = 2 * TransactionLimits.keysMax
 
     /// Whether this read of a strict key may ask only one holder.
-    mutating func mayDeferValidation(ofKeyAt place: Int, in own: Coordination, reads: Int) -> Bool {
-        let key = own.keys[place]
-        guard own.defersValidation, self.hasAdopted(.fastCommits) else { return false }
+    mutating func mayDeferValidation(ofKeyAt place: Int, in coordination: Coordination, reads: Int) -> Bool {
+        let key = coordination.keys[place]
+        guard coordination.defersValidation, self.hasAdopted(.fastCommits) else { return false }
         // A new owner may lack the record, and the votes guarantee no more than a majority.
         guard key.replicas.lists == nil, reads <= key.quorums.read.majority else { return false }
         guard key.read == nil else { return key.deferredRead != nil }
@@ -33,68 +33,72 @@ extension Node {
     }
 
     /// What a holder has to compare before it votes.
-    func readsToValidate(at holder: Coordination.Holder, in own: Coordination) -> [VoteRequest.Read] {
+    func readsToValidate(at holder: Coordination.Holder, in coordination: Coordination) -> [VoteRequest.Read] {
         var reads: [VoteRequest.Read] = []
         for (position, place) in holder.places.enumerated() {
-            guard let read = own.keys[place].deferredRead, read.reader != holder.node else { continue }
+            guard let read = coordination.keys[place].deferredRead, read.reader != holder.node else { continue }
             reads.append(VoteRequest.Read(position: UInt32(position), digest: read.digest, ballot: read.ballot))
         }
         return reads
     }
 
     /// A holder has other records than those that were read. The next transaction on its keys reads all holders.
-    mutating func noteDifference(at holder: Coordination.Holder, in own: Coordination) {
+    mutating func noteDifference(at holder: Coordination.Holder, in coordination: Coordination) {
         if self.transactions.differingKeys.count + holder.places.count > Self.differingKeysMax {
             self.transactions.differingKeys = []
         }
-        for place in holder.places where own.keys[place].deferredRead != nil {
-            self.transactions.differingKeys.insert(own.keys[place].name.copied)
+        for place in holder.places where coordination.keys[place].deferredRead != nil {
+            self.transactions.differingKeys.insert(coordination.keys[place].name.copied)
         }
     }
 
     // MARK: - Transactions that write nothing
 
     /// Has the holders compare their records. Without a prepared entry, their locks may end right afterward.
-    mutating func validateReads(of own: Coordination) {
-        own.isValidating = true
-        for holder in own.holders {
-            let reads = self.readsToValidate(at: holder, in: own)
+    mutating func validateReads(of coordination: Coordination) {
+        coordination.isValidating = true
+        for holder in coordination.holders {
+            let reads = self.readsToValidate(at: holder, in: coordination)
             holder.isValidated = reads.isEmpty
             guard !reads.isEmpty else { continue }
-            self.ask(holder, own, .vote(VoteRequest(grant: holder.grant ?? 0, reads: reads, preparation: nil)))
+            self.ask(holder, coordination, .vote(VoteRequest(grant: holder.grant ?? 0, reads: reads, preparation: nil)))
         }
-        self.checkLocksIfValidated(own)
+        self.checkLocksIfValidated(coordination)
     }
 
     /// A holder has the records that were read, and its locks stood when it compared them.
-    mutating func onValidated(_ own: Coordination, from node: NodeID) {
-        guard own.phase == .voting, own.parties == nil, let holder = own.holder(node), !holder.isValidated else {
+    mutating func onValidated(_ coordination: Coordination, from node: NodeID) {
+        guard coordination.phase == .voting, coordination.parties == nil, let holder = coordination.holder(node),
+            !holder.isValidated
+        else {
             return
         }
         holder.isValidated = true
         holder.question = nil
-        guard own.isValidating else { return self.ask(holder, own, .check(grant: holder.grant ?? 0)) }
+        guard coordination.isValidating else { return self.ask(holder, coordination, .check(grant: holder.grant ?? 0)) }
         // The local locks have stood from the reads until now, and therefore at the moment of that comparison.
-        if self.holdsValidatedLocks(of: own), own.isCarried(by: { $0 == node || $0 == self.me }) {
-            self.letGo(own)
-            return self.end(own, .transacted)
+        if self.holdsValidatedLocks(of: coordination), coordination.isCarried(by: { $0 == node || $0 == self.me }) {
+            self.releaseGrants(coordination)
+            return self.end(coordination, .transacted)
         }
-        self.checkLocksIfValidated(own)
+        self.checkLocksIfValidated(coordination)
     }
 
-    private func holdsValidatedLocks(of own: Coordination) -> Bool {
-        guard let holder = own.holder(self.me), holder.isValidated, let part = self.transactions.parts[own.id] else {
+    private func holdsValidatedLocks(of coordination: Coordination) -> Bool {
+        guard let holder = coordination.holder(self.me), holder.isValidated,
+            let part = self.transactions.parts[coordination.id]
+        else {
             return false
         }
         return part.phase == .locking && part.grant == holder.grant
     }
 
     /// Holders compare at different moments. A second round shows that all their locks stood at one moment after that.
-    private mutating func checkLocksIfValidated(_ own: Coordination) {
-        guard own.isCarried(by: { own.holder($0)?.isValidated ?? false }) else { return }
-        own.isValidating = false
-        for holder in own.holders where holder.isValidated {
-            self.ask(holder, own, .check(grant: holder.grant ?? 0))
+    private mutating func checkLocksIfValidated(_ coordination: Coordination) {
+        guard coordination.isCarried(by: { coordination.holder($0)?.isValidated ?? false }) else { return }
+        coordination.isValidating = false
+        for holder in coordination.holders where holder.isValidated {
+            self.ask(holder, coordination, .check(grant: holder.grant ?? 0))
         }
     }
 }

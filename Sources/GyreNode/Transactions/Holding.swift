@@ -87,7 +87,7 @@ extension Node {
         if includingMerges { self.diskWork.indices(into: &merges) { $0.changed.flatMap(grants.holder) === part } }
         for index in puts { self.wait(for: self.puts.tag(index), part) }
         // A record that waits for this very lock does not reach the disk before the transaction has ended.
-        for index in merges where !self.isHeldBack(self.diskWork.tag(index), of: self.diskWork[index].changed) {
+        for index in merges where !self.isDelayed(self.diskWork.tag(index), of: self.diskWork[index].changed) {
             self.wait(for: self.diskWork.tag(index), part)
         }
         self.proceed(part)

@@ -56,7 +56,7 @@ extension Node {
             TransactionID(coordinator: self.me, number: self.transactions.nextTag()), names.map(RecentWrites.slot)
         )
         self.transactions.probes[id.number] = Probe(
-            target: target, since: since, deadline: self.now.instant.advanced(by: QuietPeers.patience), open: open)
+            target: target, since: since, deadline: self.now.instant.advanced(by: QuietPeers.checkInterval), open: open)
         for node in owners { self.tell(node, id, .probe(slots)) }
     }
 

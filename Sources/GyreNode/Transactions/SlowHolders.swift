@@ -11,41 +11,43 @@ extension Node {
     }
 
     /// Takes slow owners that have not been asked yet out of the transaction, as far as the others suffice.
-    mutating func leaveOutSlowOwners(of own: Coordination) {
+    mutating func leaveOutSlowOwners(of coordination: Coordination) {
         guard self.mayLeaveOutOwners else { return }
-        let unasked = own.holders.filter { $0.round == 0 }.map(\.node)
-        for node in self.slowestLast(unasked).reversed() where self.mayLeaveOut(node, of: own) {
-            own.holders.removeAll { $0.node == node }
-            own.passed.append(node)
-            own.hasLeftOutOwners = true
+        let unasked = coordination.holders.filter { $0.round == 0 }.map(\.node)
+        for node in self.slowestLast(unasked).reversed() where self.mayLeaveOut(node, of: coordination) {
+            coordination.holders.removeAll { $0.node == node }
+            coordination.passed.append(node)
+            coordination.hasLeftOutOwners = true
         }
     }
 
     /// Whether a transaction that waits for a holder should go on without it. This counts as leaving it out.
-    mutating func stopsWaiting(for node: NodeID, in own: Coordination) -> Bool {
+    mutating func stopsWaiting(for node: NodeID, in coordination: Coordination) -> Bool {
         // Only the vote of an author is indispensable. The next attempt has another author.
-        guard own.phase == .locking || own.phase == .locked || own.phase == .voting && own.authors.contains(node),
-            self.mayLeaveOutOwners, self.mayLeaveOut(node, of: own)
+        guard
+            coordination.phase == .locking || coordination.phase == .locked
+                || coordination.phase == .voting && coordination.authors.contains(node),
+            self.mayLeaveOutOwners, self.mayLeaveOut(node, of: coordination)
         else { return false }
-        if own.phase != .voting { own.hasLeftOutOwners = true }
+        if coordination.phase != .voting { coordination.hasLeftOutOwners = true }
         return true
     }
 
     /// Whether a transaction that lacks owners had left some out. If so, its next attempt includes them.
-    mutating func includeSlowOwners(after own: Coordination) -> Bool {
-        guard own.hasLeftOutOwners else { return false }
+    mutating func includeSlowOwners(after coordination: Coordination) -> Bool {
+        guard coordination.hasLeftOutOwners else { return false }
         self.transactions.includesSlowOwnersUntil = self.now.instant.advanced(by: Self.inclusionTime)
         return true
     }
 
     /// Whether `node` is slow, and the other holders are enough to lock, read and write each of its keys.
-    private mutating func mayLeaveOut(_ node: NodeID, of own: Coordination) -> Bool {
-        guard self.isAvoided(node), let holder = own.holder(node) else { return false }
+    private mutating func mayLeaveOut(_ node: NodeID, of coordination: Coordination) -> Bool {
+        guard self.isAvoided(node), let holder = coordination.holder(node) else { return false }
         for place in holder.places {
-            let key = own.keys[place]
+            let key = coordination.keys[place]
             let reads = self.needed(by: GetRequest(name: key.name))?.all ?? self.quorum.reads
             let least = key.least.raised(to: Needed(reads)).raised(to: self.standardWrites(of: key.name.bucket))
-            let others = key.replicas.reachablePlaces { $0 != node && own.holder($0) != nil }
+            let others = key.replicas.reachablePlaces { $0 != node && coordination.holder($0) != nil }
             guard key.replicas.suffices(others, overlap: least) else { return false }
         }
         return true

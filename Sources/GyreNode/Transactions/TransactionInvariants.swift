@@ -8,10 +8,11 @@ extension Node {
             self.transactions.inbox.isEmpty && self.transactions.granted.isEmpty && !self.transactions.log.isUrgent,
             "work for a transaction is left over at the end of a step")
         try self.checkTransactionTotals()
-        for own in self.transactions.coordinated.values {
-            try own.checkInvariants()
+        for coordination in self.transactions.coordinated.values {
+            try coordination.checkInvariants()
             try require(
-                self.transactions.underWay.contains(own.id.number), "a coordinated transaction is not in flight")
+                self.transactions.underWay.contains(coordination.id.number),
+                "a coordinated transaction is not in flight")
         }
         for part in self.transactions.parts.values {
             try part.checkInvariants()
@@ -61,7 +62,8 @@ extension Coordination {
             try require(holder.count <= holder.places.count, "an owner has locked more keys than it was asked for")
         }
         if let combined = self.combined {
-            try require(combined.hasQuorum || !combined.hasOwnAcceptance, "a commit was accepted without enough votes")
+            try require(
+                combined.hasQuorum || !combined.hasLocalAcceptance, "a commit was accepted without enough votes")
         }
         switch self.phase {
         case .locking: break

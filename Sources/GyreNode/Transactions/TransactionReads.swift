@@ -9,26 +9,28 @@ extension Node {
     /// Of a longer record the values are not kept until the commit.
     private static let keptBytesMax = 1_024
 
-    mutating func read(_ get: GetRequest, in own: Coordination, _ target: ReplyTarget) {
-        guard own.phase == .locked, let place = own.places[get.name] else {
+    mutating func read(_ get: GetRequest, in coordination: Coordination, _ target: ReplyTarget) {
+        guard coordination.phase == .locked, let place = coordination.places[get.name] else {
             return self.answer(target, .failed(.conflict))
         }
-        let id = RequestID(client: own.id.number, sequence: self.transactions.nextTag())
+        let id = RequestID(client: coordination.id.number, sequence: self.transactions.nextTag())
         let needs = self.needed(by: get) ?? (self.quorum.reads, 0)
         let strict = self.strictLock(in: get.name.bucket, isFirm: false)
-        var readers: [NodeID] = own.keys[place].replicas.owners.filter { own.holder($0) != nil }
-        if readers.count < needs.all, self.includeSlowOwners(after: own) {
-            self.abort(own, .conflict)
+        var readers: [NodeID] = coordination.keys[place].replicas.owners.filter { coordination.holder($0) != nil }
+        if readers.count < needs.all, self.includeSlowOwners(after: coordination) {
+            self.abort(coordination, .conflict)
             return self.answer(target, .failed(.conflict))
         }
         readers = self.slowestLast(readers)
         if let localIndex = readers.firstIndex(of: self.me) { readers.swapAt(0, localIndex) }
-        let defersValidation = strict != nil && self.mayDeferValidation(ofKeyAt: place, in: own, reads: needs.all)
+        let defersValidation =
+            strict != nil && self.mayDeferValidation(ofKeyAt: place, in: coordination, reads: needs.all)
         if defersValidation { readers.removeLast(readers.count - 1) }
         var operation = LockOperation(
             id: id, name: get.name, target: target,
-            purpose: .transactionRead(own, defersValidation: defersValidation, expectsWrite: own.defersValidation),
-            wish: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: false,
+            purpose: .transactionRead(
+                coordination, defersValidation: defersValidation, expectsWrite: coordination.defersValidation),
+            readOptions: ReadOptions(headOnly: get.headOnly, journal: get.journal), waits: false,
             reads: get.reads, primaryReads: get.primaryReads, began: self.now.instant,
             deadline: self.now.instant.advanced(by: Self.waitMost), trace: nil)
         operation.needs = defersValidation ? (all: 1, primaries: 0) : needs
@@ -38,52 +40,55 @@ extension Node {
     }
 
     /// Whether a holder's answer is waited for no longer.
-    mutating func passesBy(_ node: NodeID, reading index: Int, in own: Coordination) -> Bool {
+    mutating func passesBy(_ node: NodeID, reading index: Int, in coordination: Coordination) -> Bool {
         let now = self.now.instant
-        guard own.holder(node) != nil, self.peers.quiet.silence(of: node, at: now) < QuietPeers.most else {
+        guard coordination.holder(node) != nil, self.peers.quiet.silence(of: node, at: now) < QuietPeers.most else {
             return true
         }
         // Another attempt reads the other holders.
         if self.locks[index].purpose.defersValidation {
-            if self.stopsWaiting(for: node, in: own) { return true }
+            if self.stopsWaiting(for: node, in: coordination) { return true }
             return self.locks[index].hasWaited(TransactionState.silenceMost, at: now)
-                && own.isCarried { $0 != node && own.holder($0) != nil }
+                && coordination.isCarried { $0 != node && coordination.holder($0) != nil }
         }
-        if self.locks[index].shortage == nil, self.stopsWaiting(for: node, in: own) { return true }
+        if self.locks[index].shortage == nil, self.stopsWaiting(for: node, in: coordination) { return true }
         guard self.locks[index].hasWaited(TransactionState.silenceMost, at: now), self.locks[index].shortage == nil,
             self.locks[index].replicas.waiting.count * 2 < self.locks[index].replicas.readers.count
         else { return false }
-        return own.isCarried { $0 != node && own.holder($0) != nil }
+        return coordination.isCarried { $0 != node && coordination.holder($0) != nil }
     }
 
     /// A holder that was not read cannot vouch for the key. False where that ends the transaction.
-    mutating func keepReaders(_ index: Int, in own: Coordination) -> Bool {
+    mutating func keepReaders(_ index: Int, in coordination: Coordination) -> Bool {
         let replicas = self.locks[index].replicas
         for node in replicas.readers where !replicas.hasRead(node) {
-            self.passBy(node, in: own)
+            self.passBy(node, in: coordination)
         }
-        if self.locks[index].purpose.defersValidation, own.holder(self.locks[index].replicas.readers[0]) == nil {
+        if self.locks[index].purpose.defersValidation, coordination.holder(self.locks[index].replicas.readers[0]) == nil
+        {
             return false
         }
-        return own.phase == .locked
+        return coordination.phase == .locked
     }
 
     /// Keeps what the record of a write is made from. Returns false if an earlier read of the key can no longer be validated.
-    mutating func noteRead(_ index: Int, in own: Coordination) -> Bool {
+    mutating func noteRead(_ index: Int, in coordination: Coordination) -> Bool {
         let name = self.locks[index].name
-        guard let place = own.places[name] else { return true }
+        guard let place = coordination.places[name] else { return true }
         var record = self.locks[index].read.record
-        if let earlier = own.keys[place].deferredRead, earlier.digest != DeferredRead.digest(of: record, name: name) {
+        if let earlier = coordination.keys[place].deferredRead,
+            earlier.digest != DeferredRead.digest(of: record, name: name)
+        {
             return false
         }
-        own.keys[place].deferredRead = nil
+        coordination.keys[place].deferredRead = nil
         if self.locks[index].purpose.defersValidation, let ballot = self.locks[index].strict?.ballot {
-            own.keys[place].deferredRead = DeferredRead(
+            coordination.keys[place].deferredRead = DeferredRead(
                 reader: self.locks[index].replicas.readers[0], digest: DeferredRead.digest(of: record, name: name),
                 ballot: ballot)
         }
         // A hash is read a second time for its expiries. A delete still needs the numbers that only the first read has.
-        if Siblings.isTail(record), let earlier = own.keys[place].read?.record,
+        if Siblings.isTail(record), let earlier = coordination.keys[place].read?.record,
             Siblings(journal: earlier)?.versions.first.map({ $0.mayHaveNumbers && $0.bytesMissing == 0 }) ?? false,
             RecordDigest(of: earlier, name: name) == RecordDigest(of: record, name: name)
         {
@@ -97,9 +102,9 @@ extension Node {
             }
             record = siblings.with(versions: versions).encoded
         }
-        own.keys[place].read = (record, self.locks[index].read.at, self.locks[index].latest)
-        own.keys[place].hasOpenPromise = self.locks[index].strict?.leavesPromiseOpen ?? false
-        own.keys[place].proposal = self.locks[index].strict.flatMap { strict in
+        coordination.keys[place].read = (record, self.locks[index].read.at, self.locks[index].latest)
+        coordination.keys[place].hasOpenPromise = self.locks[index].strict?.leavesPromiseOpen ?? false
+        coordination.keys[place].proposal = self.locks[index].strict.flatMap { strict in
             strict.ballot.map { WriteProposal(cluster: strict.cluster, ballot: $0.second, isPlainSet: false) }
         }
         return true

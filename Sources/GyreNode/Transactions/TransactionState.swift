@@ -61,8 +61,8 @@ struct TransactionState {
 
     private var number: UInt64
 
-    init(life: UInt64, at now: Instant) {
-        self.number = life
+    init(incarnation: UInt64, at now: Instant) {
+        self.number = incarnation
         self.recent = RecentWrites(since: now)
     }
 

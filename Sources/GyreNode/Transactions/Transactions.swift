@@ -68,42 +68,42 @@ extension Node {
                 self.answer(target, .failed(.conflict))
             }
         case .extend(let id, let names):
-            if let own = self.takeUp(id, target) { self.lock(names, for: own, waits: false) }
+            if let coordination = self.takeUp(id, target) { self.lock(names, for: coordination, waits: false) }
         case .commit(let id, let writes):
-            if let own = self.takeUp(id, target) { self.commit(own, writes) }
+            if let coordination = self.takeUp(id, target) { self.commit(coordination, writes) }
         case .validate(let id):
             guard self.transactions.requests[id].map({ $0.hasDeferredReads || $0.leavesPromiseOpen }) ?? true else {
                 return self.answer(target, .transacted)
             }
-            if let own = self.takeUp(id, target) { self.commit(own, []) }
+            if let coordination = self.takeUp(id, target) { self.commit(coordination, []) }
         case .confirm(let names, let since): self.beginProbe(names, since: since, target)
         }
     }
 
     private mutating func takeUp(_ id: RequestID, _ target: ReplyTarget) -> Coordination? {
-        guard let own = self.transactions.requests[id], own.phase == .locked else {
+        guard let coordination = self.transactions.requests[id], coordination.phase == .locked else {
             self.answer(target, .failed(.conflict))
             return nil
         }
-        own.target = target
-        return own
+        coordination.target = target
+        return coordination
     }
 
     /// A node says something, which may be this one.
     mutating func onTransaction(from node: NodeID, _ id: TransactionID, _ message: TransactionMessage) {
-        let own = id.coordinator == self.me ? self.transactions.coordinated[id.number] : nil
+        let coordination = id.coordinator == self.me ? self.transactions.coordinated[id.number] : nil
         let part = self.transactions.parts[id]
         switch message {
         case .lock(let round, let keep, let names, let waits):
             self.onLock(part ?? self.participate(in: id, .locking), round, keep: Int(keep), names, waits: waits)
         case .locked(let round, let count, let grant, let dot, let fullDisk):
             self.stopTimer(.read, id.number, at: node)
-            guard let own, let holder = own.holder(node) else { return self.tell(node, id, .release) }
+            guard let coordination, let holder = coordination.holder(node) else { return self.tell(node, id, .release) }
             holder.fullDisk = fullDisk
-            self.onLocked(own, at: holder, round, count: Int(count), grant, dot)
+            self.onLocked(coordination, at: holder, round, count: Int(count), grant, dot)
         case .refused:
             for kind in RequestClass.allCases { self.stopTimer(kind, id.number, at: node, isServed: false) }
-            if let own { self.passBy(node, in: own) }
+            if let coordination { self.passBy(node, in: coordination) }
         case .renew: if let part { self.noteCoordinator(of: part) }
         case .release: if let part, part.phase == .locking { self.unlock(part) }
         case .check(let grant): self.tell(node, id, part?.grant == grant && part?.phase == .locking ? .yes : .refused)
@@ -112,12 +112,12 @@ extension Node {
             self.onPrepare(part, parties, records, need: need)
         case .yes:
             self.stopTimer(.write, id.number, at: node)
-            if let own { self.onYes(own, from: node) }
+            if let coordination { self.onYes(coordination, from: node) }
         case .vote(let request): self.onVote(id, request)
-        case .validated: if let own { self.onValidated(own, from: node) }
+        case .validated: if let coordination { self.onValidated(coordination, from: node) }
         case .declined(let hasOtherRecords):
             self.stopTimer(.write, id.number, at: node, isServed: false)
-            if let own { self.onDeclined(own, from: node, hasOtherRecords: hasOtherRecords) }
+            if let coordination { self.onDeclined(coordination, from: node, hasOtherRecords: hasOtherRecords) }
         case .recover(let parties, let ballot):
             self.onRecover(part ?? self.participate(in: id, .unlocked), from: node, parties, ballot)
         case .promised(let ballot, let accepted): if let part { self.onPromised(part, from: node, ballot, accepted) }
@@ -128,10 +128,10 @@ extension Node {
         case .accepted(let ballot):
             // Ballot 0 is accepted only with the entry, so in a combined commit this is also the vote.
             if ballot == .zero { self.stopTimer(.write, id.number, at: node) }
-            if ballot == .zero, let own { self.onYes(own, from: node, hasAccepted: true) }
+            if ballot == .zero, let coordination { self.onYes(coordination, from: node, hasAccepted: true) }
             if let part { self.onAccepted(part, from: node, ballot) }
         case .outcome(let outcome):
-            if let own { self.onDecided(own, outcome) }
+            if let coordination { self.onDecided(coordination, outcome) }
             if let part { self.onOutcome(part, outcome, from: node) } else { self.tellWhenDurable(node, id, .done) }
         case .done: if let part { self.onDone(part, from: node) }
         case .forget: if let part, part.phase != .merging { self.forget(part) }
@@ -148,8 +148,10 @@ extension Node {
         let (early, now) = (self.transactions.early, self.now.instant)
         self.transactions.early = []
         for (request, target, deadline) in early { self.onTransactionRequest(request, target, deadline: deadline) }
-        for own in self.transactions.coordinated.values.filter({ now >= $0.lookAt }).sorted(by: { $0.id < $1.id }) {
-            self.continueCoordinating(own)
+        for coordination in self.transactions.coordinated.values.filter({ now >= $0.lookAt }).sorted(by: {
+            $0.id < $1.id
+        }) {
+            self.continueCoordinating(coordination)
         }
         let due = self.transactions.parts.values.filter { now >= $0.recoverAt || now.since($0.since) >= Attempt.delay }
         for part in due.sorted(by: { $0.id < $1.id }) {
@@ -164,7 +166,9 @@ extension Node {
 
     /// `node` can no longer be reached.
     mutating func failTransactions(at node: NodeID) {
-        for own in self.transactions.coordinated.values.sorted(by: { $0.id < $1.id }) { self.passBy(node, in: own) }
+        for coordination in self.transactions.coordinated.values.sorted(by: { $0.id < $1.id }) {
+            self.passBy(node, in: coordination)
+        }
         for part in self.transactions.parts.values.filter({ $0.id.coordinator == node }).sorted(by: { $0.id < $1.id }) {
             if part.phase == .locking { self.unlock(part) } else { part.recoverAt = self.now.instant }
         }
@@ -230,7 +234,7 @@ extension Node {
             for (node, id, message) in log.letters { self.tell(node, id, message) }
         case .check(let part, let tail):
             guard part.phase == .checking else { return }
-            if case .record(let held, _) = outcome, RecordRules.fits(tail.record, onto: held, name: tail.name) {
+            if case .record(let stored, _) = outcome, RecordRules.fits(tail.record, onto: stored, name: tail.name) {
                 return
             }
             self.refuse(part)

@@ -73,8 +73,8 @@ struct UsageTable: Sendable {
         self.change(at: name.token) { usage in
             if old.bytes >= Footprint.largeBytes { usage.unrank(name) }
             // In this order the only key of a bucket keeps its row.
-            if new.lives { usage.add(name, new, change.after.rawValue, isOver: isOver, limits) }
-            if old.lives { usage.remove(name, old, digest, isOver: wasOver) }
+            if new.isLive { usage.add(name, new, change.after.rawValue, isOver: isOver, limits) }
+            if old.isLive { usage.remove(name, old, digest, isOver: wasOver) }
         }
         guard old.hasMixedEnds, self.partitions[partition]?.hasOverflowed ?? false else { return }
         if self.partitions[partition]?.mixed.count ?? 0 <= limits.mixed / 2 { self.want(partition) }
@@ -90,7 +90,7 @@ struct UsageTable: Sendable {
                 usage.hasUnreadable = true
                 continue
             }
-            guard object.footprint.lives else { continue }
+            guard object.footprint.isLive else { continue }
             let isOver = self.admit(object.name, object.footprint)
             usage.add(object.name, object.footprint, digest.rawValue, isOver: isOver, self.limits)
         }

@@ -11,7 +11,6 @@ package final class MemoryBudget: Memory, Sendable {
     /// The setting `--memory`.
     package let most: Int
     private let taken = Atomic<Int>(0)
-    private let isExceeded = Atomic<Bool>(false)
 
     /// Nothing is taken yet.
     package init(most: Int) { self.most = most }
@@ -31,15 +30,6 @@ package final class MemoryBudget: Memory, Sendable {
         }
         return true
     }
-
-    /// Lets one at a time go on where there is no room left, so that of many who collect more than all can have, somebody comes to the end.
-    /// False when somebody does already, or when too much is taken as it is. Who was let ends it.
-    package func beginExceeding() -> Bool {
-        self.used <= self.most && !self.isExceeded.exchange(true, ordering: .relaxed)
-    }
-
-    /// Lets the next one.
-    package func endExceeding() { self.isExceeded.store(false, ordering: .relaxed) }
 
     /// Counts what is there already, or what is there no more.
     package func count(_ change: Int) { self.taken.wrappingAdd(change, ordering: .relaxed) }

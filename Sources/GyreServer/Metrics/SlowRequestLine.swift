@@ -16,7 +16,7 @@ extension SlowRequest {
         ]
         if let owner = self.handedTo {
             metadata["handed_to"] = "\(owner)"
-        } else if let localDisk = self.ownDisk {
+        } else if let localDisk = self.localDisk {
             metadata["own_disk_ms"] = milliseconds(localDisk)
             // A put goes out once the own disk has it; a get asks everybody at once.
             let others =

@@ -107,7 +107,7 @@ extension TraceHash {
             self.record(range.target?.rawValue ?? 0, range.wantsRecords.word)
         case .read(let names, _):
             for name in names { self.record(90, name.token.rawValue) }
-        case .heldPartitions: self.record(91)
+        case .storedPartitions: self.record(91)
         case .hintedPartitions(let after, _): self.record(92, after?.rawValue ?? 0)
         case .transactions(let after, _, _): self.record(93, after.map { StableHash.xxh3($0) } ?? 0)
         }

@@ -71,6 +71,6 @@ extension ListedObject {
         guard let siblings = try? Siblings(encoded: self.record) else { return self }
         let record = Siblings(context: siblings.context, sorted: siblings.versions).encoded
         return ListedObject(
-            name: self.name, digest: self.digest, record: record, hasExpiry: self.hasExpiry, lives: self.lives)
+            name: self.name, digest: self.digest, record: record, hasExpiry: self.hasExpiry, isLive: self.isLive)
     }
 }

@@ -90,7 +90,7 @@ struct IdentityPlan {
         self.keepsFirstAddresses = random.chance(1, in: 2)
         self.clientDelay = random.chance(1, in: 2) ? .zero : .milliseconds(random.within(0...20_000))
         self.ringChangeTimeout =
-            random.chance(1, in: 2) ? .milliseconds(random.within(0...20)) : RingChangeOptions().patience
+            random.chance(1, in: 2) ? .milliseconds(random.within(0...20)) : RingChangeOptions().proposalDelay
         self.random = random
         self.drawScenario()
     }

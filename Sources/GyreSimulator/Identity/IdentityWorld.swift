@@ -218,7 +218,7 @@ final class IdentityWorld {
         options.partitionCount = 8
         options.exchange.interval = .seconds(10)
         options.replaceAfter = .seconds(5)
-        options.ringChange.patience = self.plan.ringChangeTimeout
+        options.ringChange.proposalDelay = self.plan.ringChangeTimeout
         options.membership.formsCluster = !setup.isHeld
         var labels: [MemberLabel] = []
         if setup.isHeld { labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes")) }

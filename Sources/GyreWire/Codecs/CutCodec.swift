@@ -55,7 +55,7 @@ extension ViewQuestion {
         case close = 2
         case compare = 3
         case transactions = 4
-        case heldPartitions = 5
+        case storedPartitions = 5
         case hintedPartitions = 6
         case hints = 7
     }
@@ -72,7 +72,7 @@ extension ViewQuestion {
             buffer.writeInteger(Kind.transactions.rawValue)
             buffer.writeFlag(after != nil)
             if let after { buffer.writeCounted(after) }
-        case .heldPartitions: buffer.writeInteger(Kind.heldPartitions.rawValue)
+        case .storedPartitions: buffer.writeInteger(Kind.storedPartitions.rawValue)
         case .hintedPartitions(let after):
             buffer.writeInteger(Kind.hintedPartitions.rawValue)
             try buffer.writeOptionalNode(after)
@@ -93,7 +93,7 @@ extension ViewQuestion {
         case .transactions:
             let after = try buffer.readFlag() ? try buffer.readCounted(bytesMax: transactionKeyBytesMax) : nil
             self = .transactions(after: after)
-        case .heldPartitions: self = .heldPartitions
+        case .storedPartitions: self = .storedPartitions
         case .hintedPartitions: self = .hintedPartitions(after: try buffer.readOptionalNode())
         case .hints:
             let partition = try buffer.readFixed(as: UInt32.self)

@@ -4,7 +4,7 @@ import NIOCore
 import Synchronization
 
 /// Long requests on their way from one storage thread to another, in order. `LevelDBOptions.queueMax` limits them.
-final class Handoff: Sendable {
+final class RequestQueue: Sendable {
     private let requests = Mutex(CircularBuffer<StorageRequest>())
     private let signals = DispatchSemaphore(value: 0)
 
@@ -13,7 +13,7 @@ final class Handoff: Sendable {
         self.signals.signal()
     }
 
-    /// Waits for the next request. Returns nil once the handoff is closed and empty.
+    /// Waits for the next request. Returns nil once the queue is closed and empty.
     func take() -> StorageRequest? {
         self.signals.wait()
         return self.requests.withLock { $0.popFirst() }
