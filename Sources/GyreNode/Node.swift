@@ -115,8 +115,7 @@ package struct Node: ~Copyable {
         recovered: RecoveredState, clusterID: ClusterID? = nil, authorSeed: UInt64 = 0, now: Now
     ) throws {
         try options.validate()
-        let ringOptions = try RingOptions(partitionCount: options.partitionCount, replicas: options.quorum.replicas)
-        let ring = try Ring(members: [], options: ringOptions)
+        let ring = try Self.emptyRing(for: options)
         let shape = try MerkleShape(partitionCount: options.partitionCount)
         let buckets = GossipedTable(try BucketTable(document: recovered.buckets))
         let access = AccessState(try AccessTable(document: recovered.access, leastMode: options.leastAccess))
@@ -143,8 +142,6 @@ package struct Node: ~Copyable {
         self.access = access
         self.identity = ClusterIdentity(id: clusterID, hasStoredObjects: recovered.holdsObjects)
         self.ringChange = ringChange
-        self.tombstones = TombstoneCollector(
-            incarnation: StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds))
         self.peers = Peers(reachable: [me.node])
         self.startup = StartupQueue(of: me.node, at: now.instant)
         self.monitor = HealthMonitor(at: now.instant)
@@ -156,6 +153,7 @@ package struct Node: ~Copyable {
         self.regions = RegionState(
             regionDocument, incarnation: incarnation, floor: recovered.counterFloor, options: options.regions)
         self.changeLog = ChangeLogState(recovered, regionDocument, options.regions, at: now.instant)
+        self.tombstones = TombstoneCollector(incarnation: incarnation)
         self.puts = SlotTable(kind: .put, incarnation: incarnation)
         self.gets = SlotTable(kind: .get, incarnation: incarnation)
         self.forwards = SlotTable(kind: .forward, incarnation: incarnation)
@@ -165,26 +163,27 @@ package struct Node: ~Copyable {
         self.clears = SlotTable(kind: .clear, incarnation: incarnation)
         self.diskWork = SlotTable(kind: .diskWork, incarnation: incarnation)
         let mayHaveGrantedLocks = recovered.counterFloor > 1 && !known.isEmpty
-        self.locks = LockTable(
-            incarnation: incarnation,
-            from: mayHaveGrantedLocks ? now.instant.advanced(by: options.lockFarewell) : .start)
-        let localIncarnation = StableHash.xxh3(incarnation, seed: me.node.rawValue)
-        self.handoff = HintedHandoff(
-            recovered, me: me.node, partitionCount: options.partitionCount, incarnation: incarnation,
-            client: localIncarnation)
+        let grantsFrom = mayHaveGrantedLocks ? now.instant.advanced(by: options.lockFarewell) : .start
+        self.locks = LockTable(incarnation: incarnation, from: grantsFrom)
+        let salt = StableHash.xxh3(incarnation, seed: me.node.rawValue)
+        self.handoff = HintedHandoff(recovered, options, me: me.node, incarnation: incarnation, client: salt)
         self.exchanges = Exchanges(incarnation: incarnation, options: options.exchange)
         self.repairs = Repairs(mustRebuild: me.replaces != nil && !recovered.isRefilled && options.trees.isOn)
         self.heals = SlotTable(kind: .heal, incarnation: incarnation)
         self.trees = MerkleTrees(options: options.trees, shape: shape, salt: MerkleSalt(cluster: options.cluster))
         self.usage = UsageState(shape: shape)
-        self.authors = AuthorState(seed: authorSeed ^ localIncarnation)
-        self.cuts = BackupCuts(incarnation: localIncarnation)
+        self.authors = AuthorState(seed: authorSeed ^ salt)
+        self.cuts = BackupCuts(incarnation: salt)
         self.requestLog = RequestLog(
             entriesMax: options.requestLogMax, age: options.requestLogAge, ageLeast: options.resendMost * 2)
-        self.transactions = TransactionState(incarnation: localIncarnation, at: now.instant)
-        self.ballots = BallotState(
-            counter: BallotCounter(document: recovered.ballots, incarnation: localIncarnation, at: now.instant))
+        self.transactions = TransactionState(incarnation: salt, at: now.instant)
+        self.ballots = BallotState(counter: .init(document: recovered.ballots, incarnation: salt, at: now.instant))
         self.recover(recovered, transactions: open)
+    }
+
+    private static func emptyRing(for options: NodeOptions) throws -> Ring {
+        let ringOptions = try RingOptions(partitionCount: options.partitionCount, replicas: options.quorum.replicas)
+        return try Ring(members: [], options: ringOptions)
     }
 
     private static func openTransactions(of recovered: RecoveredState) throws -> [(

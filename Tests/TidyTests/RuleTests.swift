@@ -31,6 +31,9 @@ struct BadSample: Sendable, CustomTestStringConvertible {
             testDescription: "a test behind the face", rule: Rules.testableImports, path: "Tests/GyreRingTests/A.swift",
             text: "@testable import GyreRing"
         ),
+        BadSample(
+            testDescription: "an extension beside a mechanism", rule: Rules.nodeExtensions,
+            path: "Sources/GyreNode/AntiEntropy/A.swift", text: "extension Node {}"),
         BadSample(testDescription: "a bare Glibc", rule: Rules.unguardedPlatformImports, text: "import Glibc"),
         BadSample(
             testDescription: "Glibc as the fallback", rule: Rules.unguardedPlatformImports,

@@ -10,6 +10,8 @@ struct Finding: Equatable, Sendable, CustomStringConvertible {
 /// The rules that neither the compiler nor swift-format knows.
 enum Rules {
     static let sourceLinesMax = 500
+    /// `private` ends at the file, so a type that keeps its state private needs one longer file.
+    static let mechanismLinesMax = 1_000
     static let testLinesMax = 800
     static let functionLinesMax = 70
 
@@ -36,8 +38,12 @@ enum Rules {
     }
 
     /// Tests go through the face of a pure module, which is small enough for that.
+    ///
+    /// The mechanisms of the node are an exception. Their tests supply a host, and a `package` host protocol would
+    /// expose all the node's methods that it names.
     static func testableImports(_ file: SourceFile) -> [Finding] {
-        self.findings(file) { line in
+        guard !file.path.hasPrefix("Tests/GyreNodeTests/Mechanisms/") else { return [] }
+        return self.findings(file) { line in
             guard line.contains("@testable"), let module = self.importedModule(line) else { return nil }
             return Arrows.pure.contains(module) ? "no @testable import of the pure module \(module)" : nil
         }
@@ -105,10 +111,28 @@ enum Rules {
     }
 
     static func fileLength(_ file: SourceFile) -> [Finding] {
-        let linesMax = file.isSource ? self.sourceLinesMax : self.testLinesMax
+        let sourceLinesMax = self.isMechanism(file) ? self.mechanismLinesMax : self.sourceLinesMax
+        let linesMax = file.isSource ? sourceLinesMax : self.testLinesMax
         let count = file.lines.last == "" ? file.lines.count - 1 : file.lines.count
         guard count > linesMax else { return [] }
         return [Finding(path: file.path, line: linesMax + 1, advice: "\(count) lines of \(linesMax); split by concept")]
+    }
+
+    /// Whether the file declares a mechanism of the node, which borrows the node through a host protocol.
+    static func isMechanism(_ file: SourceFile) -> Bool {
+        file.module == "GyreNode" && file.code.contains { $0.hasPrefix("final class ") && $0.contains("<Host: ") }
+    }
+
+    /// A mechanism's folder does not extend `Node`, or the mechanism could again change the state of any other.
+    static func nodeExtensions(_ file: SourceFile) -> [Finding] {
+        let folders = ["HintedHandoff", "AntiEntropy", "Backup", "Deletion"]
+        let expiryFiles = ["ExpiredObjects.swift", "ExpiryNotices.swift"]
+        guard folders.contains(where: { file.path.hasPrefix("Sources/GyreNode/\($0)/") }),
+            !expiryFiles.contains(where: { file.name == $0 })
+        else { return [] }
+        return self.findings(file) { line in
+            line.containsWord("extension Node") ? "ask the node through the host protocol; see GyreNode/Hosts" : nil
+        }
     }
 
     static func functionLength(_ file: SourceFile) -> [Finding] {

@@ -74,6 +74,8 @@ import Testing
 
     @Test func filesAreShort() { expectNone((Project.sources + Project.tests).flatMap(Rules.fileLength)) }
 
+    @Test func mechanismsDoNotExtendTheNode() { expectNone(Project.sources.flatMap(Rules.nodeExtensions)) }
+
     @Test func functionsAreShort() { expectNone(Project.sources.flatMap(Rules.functionLength)) }
 
     @Test func onlyWordsOfTheFieldAreUsed() {

@@ -49,11 +49,12 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     private var storedMissedNodes: [NodeID]
 
     /// Resumes the work that the disk records. `client` identifies the node's own writes in this incarnation.
-    init(_ recovered: RecoveredState, me: NodeID, partitionCount: Int, incarnation: UInt64, client: UInt64) {
+    init(_ recovered: RecoveredState, _ options: NodeOptions, me: NodeID, incarnation: UInt64, client: UInt64) {
         self.targets = recovered.hints.map(\.target).sorted().map { HintTarget(node: $0) }
         self.deliveries = SlotTable(kind: .delivery, incarnation: incarnation)
         self.catchUps = CatchUps(client: client)
         self.storedMissedNodes = recovered.missedWrites.map(MissedWrites.nodes(in:)) ?? []
+        let partitionCount = options.partitionCount
         // Nodes begin at different partitions, or they would send the same records at the same time.
         let first = Int(StableHash.xxh3(me.rawValue, seed: 0) % UInt64(partitionCount))
         for node in self.storedMissedNodes {

@@ -124,14 +124,7 @@ extension Node {
             && (replicas.suffices(chosen, overlap: 0) || self.allowsFallbacks(in: self.locks[index].name.bucket))
         guard suffices || mayBeFew, self.chooseReaders(index, among: readers) else {
             if isLonely { return self.failLock(index, got: readers.count) }
-            // A cut that breaks connections is no better than a silent one.
-            for node in replicas.owners where !self.isReachable(node) && self.membership.isAlive(node) {
-                self.peers.quiet.look(at: node, self.now.instant)
-            }
-            self.locks[index].unfit = []
-            self.locks[index].rounds += 1
-            self.locks[index].phase = .looking(again: self.now.instant.advanced(by: Self.lookInterval))
-            return
+            return self.lookAgainLater(index, for: replicas)
         }
         self.locks[index].isLockedByFew = !suffices
         if self.locks[index].isLockedByFew { self.counters.lockedByFew += 1 }
@@ -140,6 +133,17 @@ extension Node {
         let isQuick = self.locks[index].path == .undecided && self.lockQuickly(index)
         self.locks[index].path = isQuick ? .quick : .ordered
         if !isQuick { self.askNext(index) }
+    }
+
+    /// Too few owners can be asked now, but some of the others are alive.
+    private mutating func lookAgainLater(_ index: Int, for replicas: ReplicaSet) {
+        // A cut that breaks connections is no better than a silent one.
+        for node in replicas.owners where !self.isReachable(node) && self.membership.isAlive(node) {
+            self.peers.quiet.look(at: node, self.now.instant)
+        }
+        self.locks[index].unfit = []
+        self.locks[index].rounds += 1
+        self.locks[index].phase = .looking(again: self.now.instant.advanced(by: Self.lookInterval))
     }
 
     /// Puts silent owners last. So it does with this node if its copy is known to be out of date.
