@@ -264,7 +264,7 @@ let package = Package(
             "GyreNodeTests",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
-                "GyreNode", "TestSize", nioCore,
+                "GyreMerkle", "GyreNode", "TestSize", nioCore,
             ]
         ),
         tests(

@@ -1,0 +1,93 @@
+import GyreBase
+import GyreMessages
+import GyreRing
+import GyreStorage
+import NIOCore
+import Testing
+
+@testable import GyreNode
+
+extension FakeHost: HandoffHost {
+    var ringGeneration: UInt64 { 1 }
+
+    func allOwners(of token: Token) -> [NodeID] { [self.me] + self.peers }
+    func sequencesOfPuts(from client: UInt64) -> Set<UInt64> { [] }
+    func drawTemporaryAuthor() -> NodeID { NodeID(rawValue: 100 + UInt64(self.sent.count)) }
+    func adoptFormat(of record: ByteBuffer) {}
+    func noteHintStored() {}
+    func mergeHint(_ record: ByteBuffer, of name: ObjectName, delivery: UInt64) {}
+    func writeNothing(to name: ObjectName, as id: RequestID) {}
+}
+
+@Suite final class HintedHandoffTests {
+    private var host: FakeHost
+    private let handoff: HintedHandoff<FakeHost>
+    private let name: ObjectName
+    private let target: NodeID
+
+    init() throws {
+        let host = try FakeHost()
+        self.host = host
+        self.handoff = HintedHandoff(RecoveredState(), host.options, me: host.me, incarnation: 1, client: 1)
+        self.name = try FakeHost.name("k")
+        self.target = host.peers[0]
+    }
+
+    private func tick(after span: TimeSpan = .seconds(1)) throws {
+        self.host.advance(span)
+        self.handoff.expireDeliveries(&self.host)
+        self.handoff.onTick(&self.host)
+        while let (work, outcome) = self.host.nextDiskReply() {
+            if case .hint(let work) = work { self.handoff.onDiskReply(work, outcome, &self.host) }
+            try self.handoff.checkInvariants()
+        }
+    }
+
+    private func missWrite() throws {
+        self.handoff.noteMissed(FakeHost.record("v"), of: self.name, by: self.target, &self.host)
+        try self.tick()
+    }
+
+    @Test func aHintIsDroppedOnlyAfterItsTargetHasStoredIt() throws {
+        self.host.unreachable = [self.target]
+        try self.missWrite()
+        try self.tick()
+        #expect(self.handoff.hasHints(for: self.target))
+        #expect(self.host.sent.isEmpty)
+
+        self.host.unreachable = []
+        try self.tick()
+        let author = self.handoff.fallbackAuthor(for: self.target, &self.host)
+        self.handoff.onDelivered(
+            to: self.target, try #require(self.handoff.deliveryTags.first), .overloaded, &self.host)
+        try self.tick()
+        #expect(self.host.sent.map(\.to) == [self.target, self.target])
+        #expect(self.host.testDisk.hint(self.name, for: self.target) != nil)
+
+        self.handoff.onDelivered(to: self.target, try #require(self.handoff.deliveryTags.first), .durable, &self.host)
+        for _ in 0..<2 { try self.tick() }
+        #expect(self.host.testDisk.hint(self.name, for: self.target) == nil)
+        #expect(!self.handoff.hasUndeliveredWrites)
+        let nextAuthor = self.handoff.fallbackAuthor(for: self.target, &self.host)
+        #expect(nextAuthor != author)
+    }
+
+    @Test func aRefusedHintLeadsToAComparison() throws {
+        self.host.testDisk = TestDisk(hintBytesMax: 1)
+        try self.missWrite()
+        #expect(!self.handoff.hasHints)
+        #expect(self.handoff.hasUndeliveredWrites)
+        self.handoff.compareMissedWrites(&self.host)
+        #expect(self.host.begunExchanges.map(\.partition) == [self.host.ring.partition(of: self.name.token).index])
+        #expect(self.host.begunExchanges.map(\.peer) == [self.target])
+    }
+
+    @Test func aJournalIsQueuedOnceAndCaughtUpAfterADelay() throws {
+        for _ in 0..<2 { self.handoff.scheduleCatchUp(of: self.name, for: self.target, &self.host) }
+        try self.tick(after: .milliseconds(900))
+        #expect(self.handoff.backlogs([], self.host).map(\.count) == [1])
+        try self.tick(after: .milliseconds(100))
+        try self.tick(after: .zero)
+        #expect(!self.handoff.hasUndeliveredWrites)
+    }
+}
