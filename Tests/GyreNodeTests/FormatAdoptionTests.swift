@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreNode
 import NIOCore
@@ -29,6 +30,18 @@ import Testing
         cluster.connect()
         cluster.advance(.seconds(10))
         #expect(cluster.nodes.map(\.diskFormat) == [.ballots, .ballots, .ballots])
+    }
+
+    @Test func aNodeThatFailsBeforeTheFoundingDoesNotDelayStrictMode() throws {
+        let cluster = try TestCluster(count: 3, founder: 0)
+        cluster.connect()
+        cluster.advance(.milliseconds(300))
+        cluster.disconnect([2])
+        cluster.advance(.seconds(30))
+        #expect(cluster.nodes.map(\.diskFormat) == [self.newest, self.newest, .first])
+        let database = try #require(BucketName.redisDatabases.first)
+        let strictness = cluster.nodes[0].node.strictness(of: database)
+        #expect(strictness.guarantee == .inForce)
     }
 
     @Test func theFormatIsHeldUntilTheLastNodeReleasesIt() throws {

@@ -265,7 +265,7 @@ extension Node {
             return "\(old.name) runs an older version, which \(harm); upgrade all nodes first"
         }
         if let objection = self.objectionOfHold(to: format) { return objection }
-        if let away = members.first(where: { $0.liveness == .dead && $0.diskFormat < format }) {
+        if let away = self.joinedMembers.first(where: { $0.liveness == .dead && $0.diskFormat < format }) {
             return
                 "\(away.name) is down, and this change must first upgrade the data format on every node; "
                 + "start \(away.name) or remove it from the cluster"

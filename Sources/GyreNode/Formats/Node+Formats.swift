@@ -20,7 +20,21 @@ extension Node {
 
     /// Whether all linked regions read `format`, and no member can go back to a program that does not.
     func allMembersHaveAdopted(_ format: FormatVersion) -> Bool {
-        self.regionsRead(format) && self.membership.allMembersHaveAdopted(format)
+        guard self.regionsRead(format) else { return false }
+        return self.membership.allMembersHaveAdopted(format)
+            || self.joinedMembers.allSatisfy { $0.diskFormat >= format }
+    }
+
+    /// The members, except those that were removed or that failed before they had received the cluster ID.
+    ///
+    /// Such a node stores no data and serves no client. If it returns, it joins as a new node does.
+    var joinedMembers: [MemberRecord] {
+        self.membership.members.filter { record in
+            let hasNeverJoined =
+                record.liveness == .dead && self.ringState.clusterID != nil && record.diskFormat < .clusterIdentity
+                && !self.ringState.participants.contains(record.node)
+            return record.state != .removed && !hasNeverJoined
+        }
     }
 
     /// Whether the nodes of all linked regions read `format`.

@@ -13,7 +13,7 @@ import NIOCore
 extension Node {
     /// The nodes that can receive requests or hold data.
     var switchMembers: [NodeID] {
-        mutating get { self.membership.members.filter { $0.state != .removed }.map(\.node).sorted() }
+        self.joinedMembers.map(\.node).sorted()
     }
 
     /// The buckets that can be strict, sorted: the Redis databases, and buckets that were given `conflicts=lww`.
