@@ -84,7 +84,7 @@ spec:
             matchLabels: { app: gyre }
       containers:
         - name: gyre
-          image: gyre:0.23.0
+          image: gyre:0.23.1
           command: [/usr/bin/gyre, serve]
           env:
             - name: GYRE_NAME

@@ -31,7 +31,7 @@ struct SettingsCommand: AsyncParsableCommand {
 
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
-        @Argument(help: "Settings to show. Default: all except hold-format.") var names: [String] = []
+        @Argument(help: "Settings to show. Default: all.") var names: [String] = []
 
         func validate() throws {
             let known = ServeSettings.names.union(["config", "hold"]).union(ServeSettings.aliases.keys)
@@ -89,7 +89,7 @@ struct SettingsCommand: AsyncParsableCommand {
 
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
-        @Argument(help: "Settings to reset. Default: all.") var names: [String] = []
+        @Argument(help: "Settings to reset. Default: all except hold-format.") var names: [String] = []
 
         func validate() throws { _ = try self.names.map(SettingsCommand.changeable) }
 
