@@ -48,6 +48,7 @@ struct LargeStringTests {
         for node in 0..<5 { try converse("STRLEN k -> :1000000", in: cluster, on: cluster.connect(node)) }
         for node in 0..<5 {
             let before = cluster.peerBytes
+            let client = cluster.connect(node)
             try converse(
                 """
                 SETBIT k \(node) 1 -> :0
@@ -58,8 +59,12 @@ struct LargeStringTests {
                 GETRANGE k -1 -1 | STRLEN k | BITCOUNT k 0 0 -> $1 \(node) :\(1_000_001 + node) :\(node + 1)
                 EXPIRE k 100 -> :1
                 PERSIST k -> :1
-                MULTI | SETBIT k \(100 + node) 1 | INCR n | EXEC -> +OK +QUEUED +QUEUED *2 :0 :\(node + 1)
-                """, in: cluster, on: cluster.connect(node))
+                """, in: cluster, on: client)
+            // In available mode, a transaction reads the whole record if an owner still lacks the previous write.
+            try cluster.wait(.milliseconds(50))
+            try converse(
+                "MULTI | SETBIT k \(100 + node) 1 | INCR n | EXEC -> +OK +QUEUED +QUEUED *2 :0 :\(node + 1)",
+                in: cluster, on: client)
             #expect(cluster.peerBytes - before < 40_000, "at node \(node)")
         }
         #expect(try self.isJournal(in: cluster))

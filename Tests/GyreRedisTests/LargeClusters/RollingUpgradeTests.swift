@@ -18,6 +18,8 @@ struct RollingUpgradeTests {
             self.subscribers.append(try self.subscribe(at: node))
             self.workers.append(self.cluster.begin("BLPOP \(self.keys[node]) 0", at: node))
         }
+        // Let every worker block before the first restart, which could otherwise interrupt its lock request.
+        try self.cluster.pass(.milliseconds(200))
     }
 
     @Test mutating func missNothing() throws {
