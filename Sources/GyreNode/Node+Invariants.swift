@@ -1,7 +1,7 @@
 import GyreMessages
 import NIOCore
 
-/// The rules that hold between any two steps of a node. They are ordinary code, so a release build checks them too.
+/// The invariants that hold between steps. They are ordinary code, so they can also be checked in a release build.
 extension Node {
     /// Returns the first violated invariant, or nil. The simulator calls this after each step.
     package mutating func checkInvariants() -> String? {

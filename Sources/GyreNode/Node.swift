@@ -7,34 +7,37 @@ package import GyreRing
 package import GyreStorage
 import NIOCore
 
-/// One replica: coordinates puts and gets, keeps its share of the ring, and knows who else does.
+/// One node of the cluster. It coordinates puts and gets, stores its share of the ring, and tracks the other members.
 ///
-/// A pure state machine. The server and the simulator both feed it `NodeInput`s and carry out the `NodeEffect`s it
-/// appends; it reads no clock, file or socket itself. Not shared between threads.
+/// `Node` is a pure state machine that reads no clock, file or socket. The server and the simulator pass it
+/// `NodeInput`s and perform the `NodeEffect`s that it appends. It is not shared between threads.
 ///
-/// Invariants: an operation in flight is in exactly one table and ends by its deadline; a dot is issued once, and only
-/// below the leased ceiling; a coordinated update leaves for other replicas only once the own disk has it, or has it `staged`.
+/// Invariants:
+///
+/// - An operation in flight is in exactly one table, and ends by its deadline.
+/// - A dot is issued only once, and only below the leased ceiling.
+/// - An update is sent to other replicas only after the local disk has reported it durable or `staged`.
 package struct Node: ~Copyable {
-    /// The settings; only `tune` changes them.
+    /// The node's settings. Only `tune` changes them.
     package internal(set) var options: NodeOptions
-    /// Who this node is.
+    /// This node's ID.
     package let me: NodeID
-    /// Who else there is.
+    /// The cluster's members and their liveness.
     package internal(set) var membership: Membership
-    /// Who owns what: where reads go.
+    /// The assignment of partitions to owners. Reads use this ring.
     package internal(set) var ring: Ring
-    /// While the ring changes: the other owners, who are written to as well.
+    /// The second ring during a ring change. Writes go to the owners in both rings.
     package internal(set) var otherRing: Ring?
-    /// Counts the changes of the ring that are over.
+    /// The number of completed ring changes.
     package var ringEpoch: UInt64 { self.ringChange.state.version }
     /// The disk format, cached from this node's member record.
     package internal(set) var diskFormat: FormatVersion
-    /// What happened so far.
+    /// Event counts since startup, for status and metrics.
     package internal(set) var counters = NodeCounters()
 
-    /// What the clocks show in the step that is being taken: the own monotonic one, and the cluster's wall time.
+    /// The time of the current step, on the local monotonic clock and in cluster time.
     var now: Now
-    /// What the shell has to do after this step, in this order. The buffer is the shell's: it is here only while a step is taken.
+    /// The effects of the current step, in order. The shell owns this buffer and lends it to the node for each step.
     var effects: [NodeEffect] = []
     var peers: Peers
     var monitor: HealthMonitor
@@ -54,9 +57,9 @@ package struct Node: ~Copyable {
     var ballots: BallotState
     var transactions: TransactionState
     var clears: SlotTable<ClearOperation>
-    /// Answers to what clears have asked for, until the end of the step.
+    /// Responses to the requests of clear operations. They are processed at the end of the step.
     var clearAnswers: [ClearAnswer] = []
-    /// What was done for clears and backups, for operators.
+    /// The progress of clears and backups, as shown to operators.
     package internal(set) var clientJobs = ClientJobs()
     var diskWork: SlotTable<DiskWork>
     var writes = WriteLoad()
@@ -84,7 +87,7 @@ package struct Node: ~Copyable {
     var feeds: [FeedOperation] = []
     var status = StatusQueue()
     var disk = DiskSpace()
-    /// What waits until the cluster has formed.
+    /// Requests that wait until the cluster has formed, or for a step of a ring change.
     var early: [EarlyRequest] = []
     var startup: StartupQueue
     /// The traces that operations in flight belong to.
@@ -93,23 +96,23 @@ package struct Node: ~Copyable {
     private var drained = false
     private var membershipTick = Instant.start
     var membershipEffects: [MembershipEffect] = []
-    /// Places of a table that were just looked for; a buffer.
+    /// A reusable buffer for the indices found by a search of an operation table.
     var found: [Int] = []
-    /// An existential makes the compiler pass the node by address. As a value it is copied for each call of a method that is not
-    /// `mutating`, and the check that no such method consumes a part of it takes four fifths of this module's build.
+    /// This existential makes the compiler pass the node by address. Otherwise each non-mutating call copies the node,
+    /// and checking that no such call consumes a part of it takes 80% of this module's build time.
     private let byAddress: Any = ()
 
-    /// A node that has read its disk and has not spoken to anyone. Nothing happens until `start`.
+    /// Creates a node from the state recovered from its disk. The node does nothing until `start` is called.
     ///
     /// - Parameters:
-    ///   - me: this node's own record.
-    ///   - seeds: addresses to find the cluster by; empty for a cluster of one.
-    ///   - known: members kept on disk by an earlier life.
-    ///   - recovered: what the disk said.
-    ///   - clusterID: the ID that the data directory records.
-    ///   - authorSeed: a random number for new author IDs, which must not come from the disk.
-    /// - Throws: `NodeOptionsError` or `RingError` when the settings are out of range, `BucketDocumentError` or
-    ///   `AccessDocumentError` when the kept bucket properties or users cannot be read.
+    ///   - me: This node's member record.
+    ///   - seeds: The addresses used to find the cluster. Empty for a single-node cluster.
+    ///   - known: The members that an earlier incarnation stored on disk.
+    ///   - recovered: The state read from the disk.
+    ///   - clusterID: The ID recorded in the data directory.
+    ///   - authorSeed: A random number for new author IDs, which must not come from the disk.
+    /// - Throws: `NodeOptionsError` or `RingError` if a setting is out of range. `BucketDocumentError` or
+    ///   `AccessDocumentError` if the stored bucket properties or users cannot be read.
     package init(
         options: NodeOptions, me: MemberRecord, seeds: [PeerAddress], known: [MemberRecord],
         recovered: RecoveredState, clusterID: ClusterID? = nil, authorSeed: UInt64 = 0, now: Now
@@ -148,7 +151,7 @@ package struct Node: ~Copyable {
         self.clocks = Clocks(of: me.node, at: now, expiryDelay: options.deletion.expiryDelay)
         self.dots = DotSource(
             author: recovered.author ?? me.node, floor: recovered.counterFloor, block: options.leaseBlock)
-        // Every life has leased dots further on than the one before, or else started at another time.
+        // Each incarnation differs from the previous one in its dot counter floor or in its start time.
         let incarnation = StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds)
         self.regions = RegionState(
             regionDocument, incarnation: incarnation, floor: recovered.counterFloor, options: options.regions)
@@ -194,7 +197,7 @@ package struct Node: ~Copyable {
         return open
     }
 
-    /// Takes up the work that the disk records.
+    /// Resumes the work recorded on disk.
     private mutating func recover(
         _ recovered: RecoveredState, transactions open: [(id: TransactionID, record: TransactionRecord)]
     ) {
@@ -203,17 +206,17 @@ package struct Node: ~Copyable {
         self.recoverTransactions(open)
     }
 
-    /// Whether puts can be coordinated: dots are leased. The ring may still be unknown to a node that is joining.
+    /// Whether the node has leased dots and can therefore coordinate puts. A joining node may not know the ring yet.
     package var isServing: Bool { self.dots.isLeased }
 
-    /// Whether clients' reads and writes are taken: the ring is known and founded, and this node has a part in it.
+    /// Whether the node accepts reads and writes: the cluster has formed, and this node is an active member of it.
     package var servesClients: Bool { mutating get { !self.isNoMember } }
 
     /// The operations in flight, and their limit.
     package mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
 
-    /// The first step of a life: leases dots and learns the ring from the members known. `localClient` names requests of this very process, which
-    /// never come twice.
+    /// Takes the first step of an incarnation: leases dots and builds the ring from the known members. `localClient` is
+    /// the client ID of requests that originate in this process, which are never sent twice.
     package mutating func start(at now: Now, localClient: UInt64? = nil, into effects: inout [NodeEffect]) {
         swap(&self.effects, &effects)
         defer { swap(&self.effects, &effects) }
@@ -229,12 +232,12 @@ package struct Node: ~Copyable {
         self.onMembersChanged()
     }
 
-    /// Takes one input in and appends what follows from it.
+    /// Processes one input and appends the resulting effects.
     ///
     /// - Parameters:
-    ///   - now: both clocks; the monotonic one never goes back.
-    ///   - random: this node's own generator.
-    ///   - effects: a reused buffer; effects are appended in the order they must be carried out.
+    ///   - now: The monotonic time, which never decreases, and the wall time.
+    ///   - random: This node's random number generator.
+    ///   - effects: A reusable buffer. Effects are appended in the order in which they must be performed.
     package mutating func step(
         _ input: NodeInput, at now: Now, random: inout SeededRandom, into effects: inout [NodeEffect]
     ) {
@@ -319,7 +322,7 @@ package struct Node: ~Copyable {
         self.peers.quiet.forget(node)
         self.watch(message, from: node)
         if self.ringChange.isBanned(node) {
-            // It may not know yet; membership tells it, and nothing else is said to it.
+            // A banned node may not know of its ban yet. Membership gossip informs it, and other messages are dropped.
             guard case .membership = message else { return }
         }
         switch message {
@@ -367,7 +370,7 @@ package struct Node: ~Copyable {
         case .buckets(let message): self.onBuckets(from: node, message)
         case .strictness(let message): self.onStrictness(from: node, message)
         case .access(let message): self.onAccess(from: node, message)
-        // The shell has subscribers, and keeps it.
+        // The shell manages subscribers, so it handles this message itself.
         case .published: break
         case .region(let message): self.onRegion(from: node, message)
         case .ring(let message): self.onRing(from: node, message)
@@ -399,7 +402,7 @@ package struct Node: ~Copyable {
     }
 
     private mutating func onTick(random: inout SeededRandom) {
-        // A node that has stood still may not have read yet what peers have said.
+        // After a pause, messages from peers may still be unread, so their silence proves nothing.
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
         self.continueStartup()
@@ -430,7 +433,7 @@ package struct Node: ~Copyable {
         self.noticeExpired()
         self.closeOpenPromises()
         self.continueUsage()
-        // Before any marker, which has to follow the records that were read.
+        // This must precede tombstone collection, whose markers must be sent after the records that were read.
         self.continueRegions()
         self.tombstones.onTick(&self)
         guard self.now.instant >= self.membershipTick else { return }
@@ -440,11 +443,11 @@ package struct Node: ~Copyable {
         }
     }
 
-    /// Says something to a peer.
+    /// Sends a message to a peer.
     @inline(__always)
     mutating func send(_ node: NodeID, _ message: PeerMessage) { self.effects.append(.send(node, message)) }
 
-    /// Asks the disk.
+    /// Issues a storage request, or defers it if it must wait for a `SET` or a prepared transaction.
     @inline(__always)
     mutating func store(_ request: StorageRequest) {
         if self.ballots.sets.lockingCount > 0, self.waitsForSet(request) { return }
@@ -453,10 +456,10 @@ package struct Node: ~Copyable {
         }
     }
 
-    /// Tells the operator.
+    /// Reports an event to the shell.
     mutating func event(_ event: NodeEvent) { self.effects.append(.event(event)) }
 
-    /// Answers whoever asked.
+    /// Delivers `response` to the client, peer or internal operation that made the request.
     mutating func answer(_ target: ReplyTarget, _ response: ClientResponse) {
         switch target {
         case .nobody: break

@@ -4,37 +4,35 @@ package import GyreMessages
 package import GyreStorage
 package import NIOCore
 
-/// Where an answer to a client goes; opaque to the node, chosen by the shell.
+/// Identifies where the reply to a client goes. The shell chooses it, and the node treats it as opaque.
 package struct ReplyAddress: Hashable, Sendable {
-    /// The connection.
     package let connection: UInt64
-    /// The request on that connection.
+    /// The number of the request on its connection.
     package let request: UInt64
 
-    /// Joins the two.
     package init(connection: UInt64, request: UInt64) {
         self.connection = connection
         self.request = request
     }
 }
 
-/// Everything that can happen to a node.
+/// An input to the node's state machine.
 package enum NodeInput: Sendable {
-    /// A client asks; `timeout` is what is left of its deadline.
+    /// A client request. `timeout` is the time remaining until its deadline.
     case client(ReplyAddress, ClientRequest, timeout: TimeSpan)
-    /// The same for a request that somebody traces: what follows from it carries the context to other nodes.
+    /// A traced client request. The messages that it causes carry the trace context to other nodes.
     indirect case tracedClient(ReplyAddress, ClientRequest, timeout: TimeSpan, TraceContext)
-    /// Whoever was answered a get that holds its object is done with it.
+    /// Releases the lock that a locking get acquired.
     case release(RequestID)
-    /// Whoever was answered such a get needs its object for longer; wanted several times within `NodeOptions.lockLease`.
+    /// Extends the lock that a locking get acquired. It must be sent several times per `NodeOptions.lockLease`.
     case renew(RequestID)
-    /// The executor asks about a transaction; `release` ends one.
+    /// A transaction request from the executor. `release` ends the transaction.
     indirect case transaction(ReplyAddress, TransactionRequest)
-    /// The executor has run commands as less than one transaction, which is counted.
+    /// The executor could not run a group of commands as a single transaction. The node counts this.
     case shortfall(TransactionShortfall)
-    /// A peer says something.
+    /// A message from a peer.
     case peer(NodeID, PeerMessage)
-    /// The node at this address has answered a dial. `Node.mismatch(with:)` then says whether the connection may be used.
+    /// The dialed node answered the handshake. `Node.mismatch(with:)` decides whether the connection may be used.
     indirect case welcomed(PeerAddress, Welcome)
     /// The name of a seed resolves to these addresses.
     case seedsResolved([PeerAddress])
@@ -42,118 +40,123 @@ package enum NodeInput: Sendable {
     case peerUp(NodeID, PeerAddress)
     /// A peer has dialed this node, which is about to answer the handshake.
     case peerAccepted(NodeID)
-    /// Whoever was dialled there belongs to another cluster, or divides the ring otherwise.
+    /// The node at this address belongs to another cluster, or partitions the ring differently.
     case peerRefused(PeerAddress)
     /// The connection to a peer was lost.
     case peerDown(NodeID)
-    /// Something happens between regions.
+    /// An input from a link to another region.
     indirect case link(LinkInput)
-    /// The disk answers.
+    /// The reply to a storage request.
     case storage(StorageReply)
-    /// The disk will answer an update so once it has synced. Only where the next life takes another name for its dots unless this one stops cleanly.
+    /// An advance copy of the reply to an update that is not synced yet. The shell may send it only if the node will
+    /// use a new author ID after an unclean shutdown.
     case staged(StorageReply)
-    /// So much room is left on the disk; wanted about every second.
+    /// The free space on the disk. The shell should send it about once a second.
     case room(DiskRoom)
-    /// Time passes; wanted about every `NodeOptions.tickInterval`.
+    /// A timer tick. The shell should send one about every `NodeOptions.tickInterval`.
     case tick
-    /// Clients want to be notified of all changes and expiries for so long.
+    /// Enables events for all changes and expiries for the given duration.
     case notify(TimeSpan)
     /// Turns the events `stored` and `expired` on or off for client-side caching.
     case reportStored(Bool)
     /// An operator has changed settings.
     indirect case tune(Tuning)
-    /// The process is about to end and nothing more will be asked: write down what is costly to find out again.
+    /// The process is about to exit and will send no more requests. The node saves state that is costly to rebuild.
     case rest
-    /// The process is asked to stop: refuse new requests, finish what is in flight.
+    /// Begins a graceful shutdown. The node refuses new requests and finishes those in flight.
     case drain
 }
 
-/// Everything a node can do to the world, in order of being appended.
+/// An action that the shell performs for the node. Effects must be performed in the order in which they were appended.
 ///
-/// Durability order: the node appends an acknowledgement (`reply` with `stored`, `replicated` with `durable`) only while
-/// it handles the `storage` input that reports the write durable, or the peers' reports of the same; and it sends
-/// a coordinated update to other replicas only after its own disk reported it durable or `staged`, so that no dot is ever known
-/// elsewhere and forgotten under a name that goes on.
+/// The node acknowledges a write (`reply` with `stored`, or `replicated` with `durable`) only while it handles a report
+/// from the local disk or a peer that the write is durable.
+///
+/// It sends a coordinated update to other replicas only after the local disk has reported it durable or `staged`. A dot
+/// that another node has seen is therefore never lost while its author ID remains in use.
 package enum NodeEffect: Sendable {
     /// Answer a client.
     case reply(ReplyAddress, ClientResponse)
-    /// Say something to a peer; lost when there is no connection, which the node's deadlines notice.
+    /// Send a message to a peer. Without a connection the message is dropped, and the node's timeouts handle the loss.
     case send(NodeID, PeerMessage)
-    /// Do something between regions.
+    /// Perform an action on a link to another region.
     indirect case link(LinkEffect)
-    /// Ask the disk.
+    /// Submit a storage request.
     case store(StorageRequest)
-    /// Keep the members on disk for the next start; lost ones are learned again.
+    /// Store the members on disk for the next start. If this write is lost, the node learns them again.
     case persist([MemberRecord])
-    /// Keep in the node's identity whose place it has, nil for its own, before anything that follows is carried out.
+    /// Record in the node's identity which node it replaces (nil for none), before performing any later effect.
     case notePlace(of: NodeID?)
-    /// Note in the data directory that only programs that read this version may open it, before anything that follows is carried out.
+    /// Record in the data directory that opening it requires this format version, before performing any later effect.
     case keepFormat(FormatVersion)
-    /// Sync the cluster ID in the data directory, and close the connections to and from all nodes except `peers`, before anything that
-    /// follows is carried out.
+    /// Sync the cluster ID to the data directory and close the connections of all nodes except `peers`, before
+    /// performing any later effect.
     indirect case keepClusterID(ClusterID?, peers: [NodeID])
     /// Open a connection to an address, if there is none yet.
     case dial(PeerAddress)
-    /// A point of a change of the ring was passed; of interest to the simulator only.
+    /// A ring change has reached this step. Only the simulator uses this effect.
     case visit(RingStep)
-    /// Something an operator may want to read.
+    /// Report an event, for example in the log.
     case event(NodeEvent)
 }
 
-/// What a node tells its operator.
+/// An event that the node reports to the shell.
 package enum NodeEvent: Hashable, Sendable {
     /// This node became a normal member.
     case normal
     /// A member was seen for the first time or its liveness changed.
     case member(NodeID, Liveness)
-    /// The ring changed; `members` own it now.
+    /// The ring changed and now has this many members.
     case ring(hash: UInt64, members: Int)
-    /// The disk is full but for a reserve, so that puts are refused; or there is room again.
+    /// True: only the reserve is left on the disk, so puts are refused. False: space is available again.
     case diskFull(Bool)
     /// The health of this node has changed.
     case health(NodeHealth)
-    /// The local record of a key is corrupt; it is being fetched from the other replicas.
+    /// The local record of a key is corrupt and is being fetched from the other replicas.
     case corruptRecord(Token)
     /// A corrupt record was rewritten from the other replicas.
     case healed(Token)
-    /// A disk that was lost has been made up for: every partition was compared with all its other owners.
+    /// The rebuild of a lost disk is complete: every partition was compared with all its other owners.
     case refilled
-    /// One dot was found with two values; must never happen.
+    /// Two different values have the same dot. This must never happen.
     case dotClash(Token)
     /// Another process uses this node's identity.
     case duplicateIdentity(PeerAddress)
-    /// The disk was put back from a copy: others remember more of it than it holds.
+    /// The disk was restored from an older copy: peers know of writes by this node that the disk lacks.
     case diskIsBehind
-    /// This node has left the cluster: all it held is with others, and it may end.
+    /// This node has left the cluster. Other nodes store all its data, so the process may exit.
     case left
-    /// Nothing is in flight any more, after `drain`.
+    /// The last operation in flight has ended after `drain`.
     case drained
-    /// A member's clock differs from the others' by more than a second, so far ahead, or behind where negative; nil when it agrees again.
+    /// A member's clock differs from the others by more than a second. `aheadMilliseconds` is negative if the clock is
+    /// behind, and nil once it agrees again.
     case clock(NodeID, name: String, aheadMilliseconds: Int64?)
-    /// The node refuses requests that depend on the time, because it cannot tell which clock is right; or it accepts them again.
+    /// True: the node cannot tell which clock is right, and refuses time-dependent requests. False: it accepts them
+    /// again.
     case clocksDisagree(Bool)
     /// The `strict-redis` setting has changed, or differs from the option that the node was started with.
     case strictRedis(isOn: Bool, overridesOption: Bool)
     /// This node has turned `strict-redis` on, so that this large collection stays writable when the cluster grows.
     case keptStrict(ObjectName)
-    /// The cluster's mode of access is another one.
+    /// The cluster's access mode has changed.
     case accessMode(AccessMode)
-    /// What a user may do, or how it is recognised has changed: who is connected as this user must be looked at again.
+    /// A user's permissions or credentials have changed, so the user's connections must be checked again.
     case user(UserName, isEnabled: Bool)
-    /// Values under these keys have come to their end; told by one of their owners.
+    /// The values of these keys have expired. One of their owners reports this.
     case expired([ObjectName])
-    /// These tombstones may be removed from now on, and then nothing shows that their keys were ever written.
+    /// These tombstones may now be removed. Afterward, no evidence remains that their keys were ever written.
     case collecting([TombstoneMark])
-    /// A write of a client of this node, or of another region, was acknowledged. Reported for lists and sorted sets, and after `NodeInput.notify` for all.
+    /// A write from a local client or from another region was acknowledged. This is always reported for lists and
+    /// sorted sets, and for all types after `NodeInput.notify`.
     indirect case changed(Change)
-    /// The local record of a key has changed, and now has this digest. Reported after `NodeInput.reportStored`.
-    /// `unindexedExpiry` is when a key with siblings expires, which no `expired` event may follow.
+    /// The local record of a key has changed and now has this digest. Reported after `NodeInput.reportStored`.
+    /// `unindexedExpiry` is the expiry time of a key with siblings, for which there may be no `expired` event.
     case stored(ObjectName, digest: UInt64, unindexedExpiry: WallTime?)
-    /// News of another region, for people.
+    /// A human-readable message about another region.
     indirect case region(String, String)
     /// A region was linked or removed, or an attempt to link one has ended.
     indirect case linkChanged(LinkChange)
-    /// A client of another region has published this, for the subscribers of all members.
+    /// A client in another region published this message, which must reach the subscribers of all members.
     indirect case published(channel: ByteBuffer, message: ByteBuffer)
     /// A request took longer than `NodeOptions.slowThreshold`.
     indirect case slow(SlowRequest)

@@ -3,7 +3,7 @@ package import GyreCausality
 package import GyreMembership
 package import GyreMessages
 
-/// Why settings cannot be those of a node; the message names value and limit.
+/// An invalid node setting. The message names the value and the limit.
 package enum NodeOptionsError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A setting is outside its range.
     case outOfRange(setting: StaticString, value: Int, least: Int, most: Int)
@@ -16,7 +16,6 @@ package enum NodeOptionsError: Error, Equatable, Sendable, CustomStringConvertib
         }
     }
 
-    /// Equal when setting and numbers are.
     package static func == (a: Self, b: Self) -> Bool {
         switch (a, b) {
         case (.outOfRange(let s, let v, let l, let m), .outOfRange(let t, let w, let k, let n)):
@@ -25,98 +24,103 @@ package enum NodeOptionsError: Error, Equatable, Sendable, CustomStringConvertib
     }
 }
 
-/// What tunes a node; every limit that the core enforces is here.
+/// The settings of a node, including the limits that the core enforces.
 package struct NodeOptions: Sendable {
     /// N, R and W.
     package var quorum: Quorum
     /// The cluster's name, 1 to 64 bytes.
     package var cluster: String
-    /// Q, a power of two.
+    /// The number of partitions (Q in the Dynamo paper). It must be a power of two.
     package var partitionCount = 1_024
-    /// Largest value a client may put. Disks of an older format have a lower limit.
+    /// The largest value that a client may put. Older disk formats have a lower limit.
     package var valueBytesMax = 32 << 20
-    /// A collection of more bytes becomes a journal.
+    /// A collection larger than this is stored as a journal.
     package var wholeBytesMax = 2 << 10
     /// The limits of collections in strict buckets without linked regions.
     package var strictCollectionLimits = CollectionLimits.large
-    /// Operations in flight, of clients and of peers; more are refused as overloaded.
+    /// The maximum number of client and peer operations in flight. Further ones are refused as overloaded.
     package var inFlightMax = 16_384
-    /// Bytes of records of other coordinators, and of own puts whose clients gave up, that wait for the disk, each; with more, what
-    /// comes is refused as overloaded, so that an outage of a disk does not become one of memory.
+    /// The limit on bytes waiting for the disk, so that a stalled disk cannot exhaust memory. It applies separately to
+    /// records from other coordinators and to local puts that have timed out. Further writes are refused as overloaded.
     package var recordBytesMax = 256 << 20
-    /// Longest deadline a request may ask for.
+    /// The longest timeout that a request may specify.
     package var timeoutMost = TimeSpan.seconds(60)
-    /// From this long on a coordinated request is told of by an event; nil for never.
+    /// A coordinated request that takes at least this long is reported in an event. Nil disables the reports.
     package var slowThreshold: TimeSpan?
-    /// How often the node wants the time.
+    /// How often the shell should send `NodeInput.tick`.
     package var tickInterval = TimeSpan.milliseconds(10)
-    /// How often membership gets the time.
+    /// How often the membership protocol runs its timers.
     package var membershipTickInterval = TimeSpan.milliseconds(50)
     /// Dots are leased on disk in blocks of this many.
     package var leaseBlock: UInt64 = 1 << 17
-    /// No read is hedged before this.
+    /// The minimum time before a slow read is hedged, that is, sent to an additional replica.
     package var hedgeDelayLeast = TimeSpan.milliseconds(10)
-    /// A node without a share of the ring takes the place of a dead one that has its name, once that has been dead for so long; nil for never.
+    /// How long a member must be dead before a node that has the same name and owns no partitions replaces it. Nil
+    /// disables automatic replacement.
     package var replaceAfter: TimeSpan? = .seconds(600)
-    /// Finished writes remembered for deduplication. All that ended within twice `resendMost` are, however many there are.
+    /// The number of finished writes remembered for deduplication. Writes that ended within twice `resendMost` are
+    /// remembered even above this limit.
     package var requestLogMax = 16_384
     /// How long a finished write is remembered.
     package var requestLogAge = TimeSpan.seconds(10)
-    /// What was handed on is sent once more after half of its time, a write not later than this: its coordinator must still know that it
-    /// did it.
+    /// A forwarded request is resent once, after half its timeout. A write is resent no later than this, so that its
+    /// coordinator still recognizes it as a duplicate.
     package var resendMost = TimeSpan.milliseconds(500)
-    /// How long a node may write after it has read an object that is held for it.
+    /// How long a node may write an object after reading it under a lock.
     package var lockLease = TimeSpan.milliseconds(1_500)
-    /// How long a node that was started again holds nothing: longer than the lease of any version, so that whoever may still write is let to.
+    /// How long a restarted node waits before it grants locks. This exceeds the lock lease of every software version,
+    /// so that earlier lock holders can finish their writes.
     package var lockFarewell = TimeSpan.milliseconds(2_200)
-    /// Corrupt records being healed at once.
+    /// The maximum number of corrupt records that are healed concurrently.
     package var healsMax = 64
     /// How long one attempt to heal waits for all other replicas.
     package var healTimeout = TimeSpan.seconds(2)
-    /// Whether a healthy node stands in for an owner that cannot be reached (sloppy quorum, Dynamo §4.6).
+    /// Whether fallback nodes replace unreachable owners (sloppy quorum, Dynamo §4.6).
     package var isSloppy = true
     /// The `--strict-redis` option; nil if it is not set. It applies only until the cluster has stored a choice.
     package var isRedisStrict: Bool?
-    /// Writes that were answered and still wait for replicas, at most; more leave a hint at once.
+    /// The maximum number of answered writes that still wait for replicas. Further writes leave a hint immediately.
     package var answeredMax = 4_096
-    /// Bytes of the records of such writes, at most.
+    /// The maximum total size of the records of answered writes that still wait for replicas.
     package var answeredBytesMax = 64 << 20
-    /// How long a write whose client gave up before the own disk had it waits for the other replicas.
+    /// How long a write waits for the other replicas if its client timed out before the local disk had stored it.
     package var lateWriteTimeout = TimeSpan.seconds(1)
-    /// How fast exchanges, changes of the ring and hints go, in percent of what their options say; within `paces`.
+    /// The speed of exchanges, ring changes and hint delivery, as a percentage of their configured rates. It must be
+    /// within `paces`.
     package internal(set) var pace = 100
     /// Whether this node keeps its cluster from adopting a newer format, so that a rollback stays possible.
     package var holdsFormat = false
     /// How hints are delivered.
     package var handoff = HandoffOptions()
-    /// How the hash trees are kept.
+    /// The settings of the Merkle trees.
     package var trees = TreeOptions()
     /// How partitions are compared with other owners.
     package var exchange = ExchangeOptions()
-    /// How often one random peer is told the hash of what all nodes keep: bucket properties, and users.
+    /// How often the node gossips the hashes of the bucket table and the user table to a random peer.
     package var spreadInterval = TimeSpan.seconds(10)
-    /// What this node asks of everybody at least, whatever the cluster has agreed on.
+    /// The minimum access mode that this node enforces, regardless of the cluster's mode.
     package var leastAccess = AccessMode.off
-    /// Whether users may show who they are by a certificate, so that one without a secret can come in.
+    /// Whether users may authenticate with a certificate, so that a user without a secret can log in.
     package var takesCertificates = false
-    /// How what is left of deleted and expired objects is collected.
+    /// The settings for the garbage collection of deleted and expired objects.
     package var deletion = DeletionOptions()
-    /// The region, and the change log.
+    /// The settings of the region and the change log.
     package var regions = RegionOptions()
     /// How the ring is changed.
     package var ringChange = RingChangeOptions()
     /// How members find each other and notice failures.
     package var membership = MembershipOptions()
-    /// Whether the only seed is a DNS name that may stand for several nodes. More than N/2 nodes must then found the cluster.
+    /// Whether the only seed is a DNS name that may stand for several nodes. More than N/2 nodes must then found the
+    /// cluster.
     package var hasSharedSeedName = false
 
-    /// Defaults for a quorum.
+    /// Creates options with default values for all other settings.
     package init(quorum: Quorum, cluster: String) {
         self.quorum = quorum
         self.cluster = cluster
     }
 
-    /// Checks what the types do not.
+    /// Checks that the settings are within their ranges.
     package func validate() throws(NodeOptionsError) {
         try Self.check("value bytes", self.valueBytesMax, 1, 64 << 20)
         try Self.check("in flight", self.inFlightMax, 16, 1 << 20)
@@ -134,7 +138,7 @@ package struct NodeOptions: Sendable {
     }
 }
 
-/// What a node counts about itself since it started; plain numbers, read by status and metrics.
+/// Event counts since the node started. Status and metrics read them.
 package struct NodeCounters: Sendable, Equatable {
     /// Puts and deletes coordinated here that were stored.
     package var writesStored: UInt64 = 0
@@ -144,15 +148,16 @@ package struct NodeCounters: Sendable, Equatable {
     package var readsAnswered: UInt64 = 0
     /// Operations refused because too few replicas could be reached.
     package var unavailable: UInt64 = 0
-    /// Writes of this node's clients, and copies from other nodes, that were refused because disks are full.
+    /// Writes from local clients and copies from other nodes that were refused because a disk was full.
     package var diskFull: UInt64 = 0
     /// Operations refused because a limit was reached.
     package var overloaded: UInt64 = 0
     /// Operations that ran out of time.
     package var timeouts: UInt64 = 0
-    /// Objects read and then written while most of their owners were taken for dead, so that others may have done the same.
+    /// Locked writes made while most owners of the key were considered dead, so that the lock may not have been
+    /// exclusive.
     package var lockedByFew: UInt64 = 0
-    /// Operations handed to an owner.
+    /// Operations forwarded to an owner.
     package var forwards: UInt64 = 0
     /// Records sent to stale replicas after a get.
     package var readRepairs: UInt64 = 0
@@ -162,47 +167,47 @@ package struct NodeCounters: Sendable, Equatable {
     package var forwardHedges: UInt64 = 0
     /// How often a peer was found to be slow.
     package var slowPeersFound: UInt64 = 0
-    /// Writes answered from memory because the request had been seen.
+    /// Repeated writes that were answered from the request log.
     package var deduplicated: UInt64 = 0
-    /// Corrupt records found on the own disk.
+    /// Corrupt records found on the local disk.
     package var corruptRecords: UInt64 = 0
     /// Corrupt records rewritten from other replicas.
     package var healed: UInt64 = 0
-    /// Messages from peers that made no sense.
+    /// Invalid messages received from peers.
     package var malformedMessages: UInt64 = 0
-    /// Writes of other coordinators made durable here.
+    /// Writes that this node made durable for other coordinators.
     package var replicaWrites: UInt64 = 0
-    /// Reads of other coordinators answered here.
+    /// Reads that this node answered for other coordinators.
     package var replicaReads: UInt64 = 0
-    /// Nodes asked to stand in for an owner that failed while a write was under way.
+    /// Fallbacks asked to replace an owner that failed during a write.
     package var fallbacks: UInt64 = 0
     /// Hints made durable here.
     package var hintsKept: UInt64 = 0
     /// Hints refused because the limit of bytes was reached.
     package var hintsRefused: UInt64 = 0
-    /// Leaves of hash trees that were found wrong and built anew.
+    /// Merkle leaves that were found to be wrong and were rebuilt.
     package var leavesCorrected: UInt64 = 0
-    /// Kept trees that could not be read.
+    /// Merkle tree checkpoints that could not be read.
     package var checkpointsRefused: UInt64 = 0
     /// Objects read by scans of the store.
     package var objectsScanned: UInt64 = 0
     /// Objects whose expired versions were removed.
     package var versionsCollected: UInt64 = 0
-    /// Tombstones removed here because nobody needs them any more.
+    /// Tombstones that were garbage-collected on this node.
     package var tombstonesCollected: UInt64 = 0
-    /// Exchanges led by this node that came to their end.
+    /// Exchanges led by this node that completed.
     package var exchangesDone: UInt64 = 0
-    /// Those among them in which nothing differed.
+    /// Completed exchanges that found no differences.
     package var exchangesInSync: UInt64 = 0
     /// Exchanges led by this node that failed.
     package var exchangesFailed: UInt64 = 0
     /// Bytes of exchanges led by this node, both directions.
     package var exchangeBytes: UInt64 = 0
-    /// Objects made equal by exchanges led by this node.
+    /// Objects repaired by exchanges that this node led.
     package var keysRepaired: UInt64 = 0
-    /// Objects removed here after their new owners had them.
+    /// Objects removed from this node after their new owners had stored them.
     package var objectsRemoved: UInt64 = 0
-    /// Hints that their owner has on its own disk and that are gone here.
+    /// Hints that were stored by their owner and then removed from this node.
     package var hintsDelivered: UInt64 = 0
     /// Transactions coordinated here that were committed.
     package var transactionsCommitted: UInt64 = 0
@@ -223,7 +228,6 @@ package struct NodeCounters: Sendable, Equatable {
     /// Hints and repairs of strict keys that were checked with the other owners before they were stored.
     package var strictVerifications: UInt64 = 0
 
-    /// All zero.
     package init() {}
 
     /// Names and values, in a fixed order.

@@ -3,18 +3,18 @@ import GyreMembership
 
 /// The settings that an operator may change while a node runs. Pure value.
 package struct Tuning: Hashable, Sendable {
-    /// From this long on a request is told of; nil for never.
+    /// See `NodeOptions.slowThreshold`.
     package var slowThreshold: TimeSpan?
     /// See `NodeOptions.pace`.
     package var pace: Int
-    /// About how often each partition is compared with each other owner; nil for only when somebody asks.
+    /// The approximate interval at which each partition is compared with each other owner. If it is nil, partitions are
+    /// compared only on request.
     package var antiEntropyInterval: TimeSpan?
     /// How long one pass of the scrub takes.
     package var scrubPeriod: TimeSpan
     /// See `NodeOptions.holdsFormat`.
     package var holdsFormat: Bool
 
-    /// Joins them.
     package init(
         slowThreshold: TimeSpan?, pace: Int, antiEntropyInterval: TimeSpan?, scrubPeriod: TimeSpan,
         holdsFormat: Bool = false
@@ -28,10 +28,10 @@ package struct Tuning: Hashable, Sendable {
 }
 
 extension NodeOptions {
-    /// The paces that there are, in percent.
+    /// The valid range of `pace`, in percent.
     package static let paces = 1...1_000
 
-    /// Takes in what an operator has said.
+    /// Applies an operator's settings.
     package mutating func tune(_ tuning: Tuning) {
         self.slowThreshold = tuning.slowThreshold
         self.pace = min(max(tuning.pace, Self.paces.lowerBound), Self.paces.upperBound)
@@ -41,7 +41,7 @@ extension NodeOptions {
         self.holdsFormat = tuning.holdsFormat
     }
 
-    /// How hints are delivered at the pace.
+    /// The handoff options, scaled by `pace`.
     var pacedHandoff: HandoffOptions {
         var options = self.handoff
         options.bytesPerSecond = options.bytesPerSecond * self.pace / 100
@@ -50,13 +50,13 @@ extension NodeOptions {
         return options
     }
 
-    /// What so many keys of a change of the ring count for at the pace.
+    /// Scales the cost of transferring `keys` keys in a ring change by `pace`.
     func paced(keys: Int) -> Int { keys * 100 / self.pace }
 }
 
-/// How fast the work in the background goes.
+/// Changes settings while the node runs.
 extension Node {
-    /// Puts other settings in force. No pause that was reckoned with the former ones is sat out.
+    /// Applies new settings, and ends the pauses that were computed from the old ones.
     mutating func tune(_ tuning: Tuning) {
         let former = self.options
         self.options.tune(tuning)

@@ -5,9 +5,9 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// A client's operations on their way in: checks, limits, and who coordinates.
+/// The admission of client requests: validation, limits, and the choice of a coordinator.
 extension Node {
-    /// Admits a request, coordinates it here or hands it to an owner, or refuses it with a reason.
+    /// Coordinates a request, forwards it to an owner, or refuses it with a reason.
     mutating func onRequest(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         switch request {
         case .admin(let admin): self.onAdmin(admin, target, timeout: timeout)
@@ -61,12 +61,12 @@ extension Node {
             self.answer(target, .failed(.badRequest("an inquiry must be sent directly over a client connection")))
         case .relay(let node, let request): self.relay(request, to: node, target, timeout: timeout)
         case .login:
-            // Who somebody is, the connection knows and not the node.
+            // The connection tracks the authenticated user. The node does not.
             self.answer(target, .failed(.badRequest("an authentication request cannot be forwarded to another node")))
         }
     }
 
-    /// Reads or writes an object here, or lets an owner do it.
+    /// Coordinates a read or write on this node, or forwards it to an owner.
     private mutating func coordinate(
         _ request: ClientRequest, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan
     ) {
@@ -83,7 +83,7 @@ extension Node {
         case .write(let write): if self.writesStrictly(write, route) { return }
         case .get(let get):
             route.isStrict = self.isStrict(needs.all, in: name.bucket)
-            // While the owners change, only the lock reaches a majority of both rings.
+            // During a ring change, only a locked read reaches a majority in both rings.
             if route.isStrict, self.otherRing != nil,
                 self.replicaSet(of: name.token, isSloppy: false, isRead: false).lists != nil
             {
@@ -98,14 +98,14 @@ extension Node {
     mutating func dispatch(_ request: ClientRequest, _ name: ObjectName, _ route: Route) {
         let target = route.target
         let deadline = route.deadline
-        // A fallback has nothing to append to.
+        // An append cannot use fallbacks, because they do not have the value to append to.
         let isSloppy = !route.isStrict && !request.isAppending && self.allowsFallbacks(in: name.bucket)
         let isRead = if case .get = request { true } else { false }
         let replicas = self.replicaSet(of: name.token, isSloppy: isSloppy, isRead: isRead)
         guard route.mayCoordinate,
             let localIndex = self.localIndex(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
         else {
-            // Another node would answer as it answers a client, and would wait for the lock of a strict key.
+            // A forwarded get would be treated as a client's get, which is not raw and waits for a strict key's lock.
             if case .get(let get) = request, get.isRaw || route.isStrict && !get.waitsForLock {
                 return self.getUnderLock(get, target, deadline: deadline)
             }
@@ -148,11 +148,11 @@ extension Node {
         }
     }
 
-    /// This node's place: as an owner, or as a fallback when no owner can be reached that could coordinate. None for a put when the disk
-    /// is full: another owner may have room.
+    /// Returns this node's slot if it can coordinate: as an owner, or as a fallback if no owner is reachable. Returns
+    /// nil for a put if the local disk is full, because another owner may have space.
     private mutating func localIndex(in replicas: ReplicaSet, for token: Token, lacksRoom: Bool) -> Int? {
         if lacksRoom || self.isStalled { return nil }
-        // Who is an owner in the next ring only does not have all that was written yet.
+        // A node that is an owner only in the next ring does not have all the data yet.
         guard let place = replicas.place(of: self.me), replicas.readPlaces.contains(place) else { return nil }
         let isOwner = replicas.target(at: place) == nil
         if isOwner { return self.isRebuilding(token) ? nil : place }
@@ -160,12 +160,12 @@ extension Node {
         return primaries.contains(where: { self.isReachable(replicas.node(at: $0)) }) ? nil : place
     }
 
-    /// Whether this node does nothing for clients: it does not know the ring yet, or is on its way out and gets no more answers.
+    /// Whether this node refuses all client requests, because it does not know the ring yet or is leaving or stopping.
     var isNoMember: Bool {
         self.draining || self.ring.members.isEmpty || !self.isFormed || self.isBanned || self.ringChange.isClosed
     }
 
-    /// Why `request` cannot be admitted at all, if so.
+    /// Returns the reason to refuse `request`, or nil if it can be admitted.
     private mutating func refusal(of request: ClientRequest, isPossible: Bool) -> Failure? {
         if self.isNoMember { return .notMember }
         if self.inFlight >= self.options.inFlightMax, !self.isLocked(request) { return .overloaded }
@@ -177,10 +177,10 @@ extension Node {
         return self.refusal(of: write)
     }
 
-    /// Why a write cannot be done as it is, if so.
+    /// Returns the reason to refuse `write`, or nil if it is acceptable.
     mutating func refusal(of write: WriteRequest) -> Failure? {
         let request = ClientRequest.write(write)
-        // A blind delete changes nothing: owners catch up by it.
+        // A blind delete is always allowed. It changes nothing, and serves to bring the owners up to date.
         if let failure = self.refusal(ofWritesTo: write.name.bucket) {
             guard case .delete = write, write.seen == .blind else { return failure }
         }
@@ -190,7 +190,8 @@ extension Node {
                 guard Collection.Kind(put.metadata) != nil, self.tryToAdopt(.journals) else {
                     return .tooLarge(limit: UInt64(self.valueBytesMax))
                 }
-                // What a join has made larger must be written back by who has read it here, or it could never shrink.
+                // A merge can grow a collection past the limit. Writing it back after a read must be allowed, or it
+                // could never shrink.
                 if put.time == nil, !put.skipsClientLimits, put.metadata.trim == nil,
                     put.value.readableBytes > Collection.bytesMax
                 {
@@ -216,7 +217,7 @@ extension Node {
             ? self.options.valueBytesMax : min(self.options.valueBytesMax, StringJournal.bytesMax(in: self.diskFormat))
     }
 
-    /// Why a put cannot begin or continue a journal as it asks to, if so.
+    /// Returns the reason why `put` cannot start or continue a journal, or nil if it can.
     private static func refusal(ofJournalEntry put: PutRequest) -> Failure? {
         guard let mark = put.metadata.appendsTo else { return nil }
         guard Collection.Kind(put.metadata) == nil else {
@@ -232,7 +233,7 @@ extension Node {
 
     private mutating func refusal(of seen: Seen) -> Failure? {
         guard case .given(let context) = seen else { return nil }
-        // A context that covers dots of the future would silently swallow them.
+        // A context that covers dots that have not been issued yet would silently discard those future writes.
         if context.counter(of: self.dots.author) >= self.dots.unissued {
             return .badRequest(
                 "the causal context refers to a write that does not exist; read the key again to get a valid context")

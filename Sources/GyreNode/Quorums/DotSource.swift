@@ -2,17 +2,18 @@ import GyreBase
 import GyreCausality
 import GyreStorage
 
-/// Issues this node's dots, each once, ever.
+/// Issues this node's dots, and never issues the same dot twice.
 ///
-/// Counters are leased on disk in blocks before they are used. A life starts at the floor the disk remembers, which is at
-/// or above every counter any earlier life used, so no crash can bring one back.
+/// Counters are leased on disk in blocks before they are used. Each incarnation starts at the floor stored on disk,
+/// which is above every counter used before, so a crash cannot cause a counter to be reused.
 ///
-/// The ceiling also says how far the disk has come (`MembershipLease.swift`): it rises by one soon after anything was written.
+/// The lease ceiling also measures the disk's progress (`MembershipLease.swift`): it rises by one soon after any write.
 struct DotSource {
-    /// How long a write waits for that at most. What a copy lacks that was taken later than this before its node ended, others know.
+    /// The longest delay between a write and the rise of the ceiling. Peers can therefore detect a restored copy of the
+    /// disk that lacks writes made earlier than this before the node stopped.
     static let noteInterval = TimeSpan.milliseconds(100)
 
-    /// Whether the disk has taken something in since the ceiling rose, and when it may rise for that.
+    /// Whether the disk has stored anything since the ceiling last rose. If so, the ceiling rises again at `noteAt`.
     var hasWritten = false
     private var noteAt = Instant.start
 
@@ -36,39 +37,39 @@ struct DotSource {
     /// The lowest counter that was never issued.
     var unissued: UInt64 { self.nextCounter }
 
-    /// A dot that no one has seen, or nil when the lease is used up. `author` is this node unless it coordinates as a fallback.
+    /// Returns a new dot, or nil if the lease is exhausted. Pass `author` only when coordinating as a fallback.
     mutating func issue(as author: NodeID? = nil) -> Dot? {
         guard self.isLeased else { return nil }
         defer { self.nextCounter += 1 }
         return Dot(node: author ?? self.author, counter: self.nextCounter)
     }
 
-    /// The ceiling to ask the disk for, when half of what was asked for is used up.
+    /// Returns the next ceiling to lease once half of the current block is used, and otherwise nil.
     mutating func wanted() -> UInt64? {
         guard self.asked - min(self.asked, self.nextCounter) < self.block / 2 else { return nil }
         self.asked = max(self.asked, self.nextCounter) + self.block
         return self.asked
     }
 
-    /// The ceiling to ask the disk for because it has taken something in; nil when that is not due.
+    /// Returns the next ceiling to lease in order to record recent writes, or nil if none is due.
     mutating func due(at now: Instant, isLast: Bool) -> UInt64? {
         guard self.hasWritten, isLast || now >= self.noteAt else { return nil }
         self.asked += 1
         return self.asked
     }
 
-    /// The disk was asked for a ceiling, behind all that it was asked before.
+    /// Notes that a lease was requested. The disk processes it after all earlier requests.
     mutating func onAsked(at now: Instant) {
         self.hasWritten = false
         self.noteAt = now.advanced(by: Self.noteInterval)
     }
 
-    /// The disk promises to restart at `ceiling` or above.
+    /// Notes that the lease is durable: after a restart, counters begin at `ceiling` or above.
     mutating func onLeased(_ ceiling: UInt64) { self.ceiling = max(self.ceiling, ceiling) }
 }
 
 extension Node {
-    /// Asks for more dots before they run out, and has the disk note that it has come further.
+    /// Leases more dots before they run out, or raises the ceiling to record the disk's progress.
     mutating func leaseDots() {
         guard let ceiling = self.dots.wanted() ?? self.dots.due(at: self.now.instant, isLast: self.draining) else {
             return

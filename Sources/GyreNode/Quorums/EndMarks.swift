@@ -4,9 +4,10 @@ import GyreMembership
 import GyreMessages
 
 extension Node {
-    /// The plain delete that replaces a put with an end mark while some member is too old to understand the mark; otherwise nil.
+    /// Converts a put of an end mark into a plain delete if some member is too old to read end marks. Otherwise returns
+    /// nil.
     func withoutEndMark(_ write: WriteRequest) -> WriteRequest? {
-        // Merging by rules implies that all members are new enough, which spares each delete the search.
+        // Once `.merging` is adopted, all members are new enough, so a delete need not check each of them.
         guard !self.hasAdopted(.merging), case .put(let put) = write, put.metadata.isEnding,
             !self.allMembersRead(.endMarks)
         else { return nil }

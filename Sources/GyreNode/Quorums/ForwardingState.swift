@@ -1,11 +1,12 @@
 import GyreBase
 import GyreMessages
 
-/// What a node keeps across its forwarded requests. A value inside the node.
+/// The state that forwarded requests share: the order of the writes to each key, and the budget for hedged reads.
 ///
-/// Pipelined writes of one key stay in order because they go to one coordinator over one connection. When another owner
-/// is preferred, further writes are held until the earlier ones have ended. So is a long write, which travels over another
-/// connection. A refused write also waits for the others, because its coordinator may have accepted a later one.
+/// Pipelined writes to one key stay in order because they go to one coordinator over one connection. If another owner
+/// becomes preferred, further writes are delayed until the earlier ones have ended. A large write is also delayed,
+/// because it uses another connection. A refused write waits before its retry, because its coordinator may have
+/// accepted a later write.
 struct ForwardingState {
     /// A write that has not been sent yet.
     struct DelayedWrite {
@@ -37,19 +38,19 @@ struct ForwardingState {
         var hasWaitingWrites: Bool { !self.delayed.isEmpty || !self.refused.isEmpty }
     }
 
-    /// One hedge is earned by this many forwarded reads, because unlimited hedges make an overload worse.
+    /// The node may hedge one in this many forwarded reads, because unlimited hedging makes an overload worse.
     private static let readsPerHedge = 20
     private static let savedHedgesMax = 10
 
     private var lines: [ObjectName: Line] = [:]
-    /// The keys whose held writes may be sent at the end of the step.
+    /// The keys whose delayed writes may be sent at the end of the step.
     private(set) var released: [ObjectName] = []
-    /// They count as operations in flight, which limits their number.
+    /// The number of delayed and refused writes. They count toward the limit on operations in flight.
     private(set) var delayedCount = 0
     private var hedgeCredit = Self.readsPerHedge * Self.savedHedgesMax
 
-    /// Notes a write that is sent to `coordinator`, and returns its position. If that could overtake an earlier write, it
-    /// is held and the result is nil, unless `write` returns nil.
+    /// Registers a write to `coordinator` and returns its position. If it could overtake an earlier write, the write
+    /// that the closure returns is delayed and the result is nil. The closure returns nil to prevent the delay.
     mutating func admit(
         _ name: ObjectName, to coordinator: NodeID, isLong: Bool, orDelay write: () -> DelayedWrite?
     ) -> UInt64? {
@@ -70,7 +71,7 @@ struct ForwardingState {
         return self.lines.values[index].lastPosition
     }
 
-    /// A write that `admit` has let pass has ended. If `refusal` is given, the write is kept for a retry.
+    /// Notes that a write registered by `admit` has ended. If `refusal` is given, the write is kept for a retry.
     mutating func end(_ operation: ForwardOperation, refusal: Failure?) {
         guard let position = operation.position, let name = operation.request.name else { return }
         guard let index = self.lines.index(forKey: name) else { preconditionFailure("a forwarded write has no line") }
@@ -92,7 +93,7 @@ struct ForwardingState {
 
     func holdsWrites(of name: ObjectName) -> Bool { self.lines[name]?.hasWaitingWrites ?? false }
 
-    /// Removes the writes that need not wait any longer, in their order. The refused ones precede the held ones.
+    /// Removes and returns the writes that no longer need to wait, in order. Refused writes precede delayed ones.
     mutating func takeReleased() -> (refused: [RefusedWrite], delayed: [DelayedWrite]) {
         var refused: [RefusedWrite] = []
         var delayed: [DelayedWrite] = []
@@ -112,7 +113,7 @@ struct ForwardingState {
 
     mutating func noteRead() { self.hedgeCredit = min(self.hedgeCredit + 1, Self.readsPerHedge * Self.savedHedgesMax) }
 
-    /// Whether a read may be sent to a second owner.
+    /// Spends the budget for one hedged read. Returns false if the budget is exhausted.
     mutating func takeHedge() -> Bool {
         guard self.hedgeCredit >= Self.readsPerHedge else { return false }
         self.hedgeCredit -= Self.readsPerHedge

@@ -8,10 +8,11 @@ import GyreStorage
 extension Node {
     /// A forwarded read that has no answer after this time is also sent to a second owner.
     private static let forwardHedgeDelay = TimeSpan.milliseconds(50)
-    /// A write that keeps others waiting is given up if its coordinator has finished no write for this long.
+    /// A write that blocks later writes is abandoned if its coordinator has not finished any write for this long.
     private static let blockingWriteMax = TimeSpan.milliseconds(750)
 
-    /// Hands the operation to the first owner that can be reached, or else to a fallback. Only a delegation passes it on again.
+    /// Forwards the request to the first reachable owner, or otherwise to a fallback. A request that a peer forwarded
+    /// is not forwarded again, unless it is delegated.
     mutating func forward(
         _ request: ClientRequest, _ target: ReplyTarget, replicas: ReplicaSet, needed: UInt8, deadline: Instant,
         besides refuser: NodeID? = nil, isRefuserFull: Bool = false, delegate: NodeID? = nil
@@ -19,7 +20,7 @@ extension Node {
         let isFull = self.disk.refuses(request)
         if case .peer(let node, _) = target, delegate == nil {
             if isFull { return self.answer(target, .failed(.diskFull)) }
-            // One of the two does not know the ring of today.
+            // Either this node or the sender has an outdated ring.
             self.visit(.foreignRequestRefused)
             self.tellRing(to: node, wantsRest: true)
             return self.answer(target, .failed(.notMember))
@@ -70,22 +71,23 @@ extension Node {
         self.sendForward(tag, to: owner, sent, deadline: deadline)
     }
 
-    /// The best other node to coordinate a request.
+    /// Returns the preferred remote coordinator for a request.
     private func coordinator(among replicas: ReplicaSet, for target: ReplyTarget, besides other: NodeID?) -> NodeID? {
         let candidates = self.coordinators(among: replicas, for: target, besides: other)
         return candidates.first { !self.peers.quiet.contains($0) } ?? candidates.first
     }
 
-    /// The other nodes that could coordinate a request. A slow owner comes after the other owners, but before fallbacks.
+    /// The other nodes that could coordinate a request. A slow owner comes after the other owners, but before
+    /// fallbacks.
     func coordinators(among replicas: ReplicaSet, for target: ReplyTarget, besides other: NodeID?) -> [NodeID] {
         let owners = replicas.primaries.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
         let fallbacks = replicas.replaced.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
         var candidates = (self.slowestLast(owners) + fallbacks)
             .filter { $0 != self.me && $0 != other && self.isReachable($0) }
         if case .lock(let tag) = target, let index = self.locks.index(of: tag) {
-            // At any other owner it might wait for a transaction that waits for its lock.
+            // At an owner that did not grant the lock, the write could wait for a transaction that waits for this lock.
             let granting = self.locks[index].owners
-            // A write with a ballot is first stored only where its lock stands.
+            // A write with a ballot must first be stored on an owner that granted its lock.
             let others = self.locks[index].strict == nil ? candidates.filter { !granting.contains($0) } : []
             candidates = candidates.filter(granting.contains)
             if let context = RecordRules.longContext(of: self.locks[index].read.record),
@@ -133,7 +135,7 @@ extension Node {
         }
     }
 
-    /// Sends a late read to a second owner as well. The first answer counts.
+    /// Sends a slow read to a second owner as well. The first answer is used.
     private mutating func hedgeForward(_ index: Int) {
         self.forwards[index].hedgeAt = .distantFuture
         let operation = self.forwards[index]
@@ -147,7 +149,7 @@ extension Node {
         self.sendForward(self.forwards.tag(index), to: second, operation.request, deadline: operation.deadline)
     }
 
-    /// Whether later writes of the key wait for this one, whose coordinator has stopped writing.
+    /// Whether this write blocks later writes to its key although its coordinator has stopped completing writes.
     private func blocksInVain(_ operation: ForwardOperation) -> Bool {
         guard operation.isWrite, self.now.instant.since(operation.started) >= Self.blockingWriteMax,
             self.isAvoided(operation.to), let name = operation.request.name
@@ -159,7 +161,7 @@ extension Node {
         return isBlocking && self.hasStoppedWriting(operation.to, for: Self.blockingWriteMax)
     }
 
-    /// Hands a request to exactly `node`, once: what a client asks, or what this node asks itself.
+    /// Sends a client's request or an internal request to `node`, without resending it or trying another node.
     mutating func handOver(_ request: ClientRequest, _ target: ReplyTarget, to node: NodeID, deadline: Instant) {
         let tag = self.forwards.insert(
             ForwardOperation(
@@ -174,17 +176,17 @@ extension Node {
         self.send(owner, .forward(tag: tag, timeoutMilliseconds: UInt32(clamping: left), request))
     }
 
-    /// A new connection to `node` has taken the place of the one over which writes were handed to it. It may lead to a later life, which
-    /// does not know them again: they are not sent once more. An answer may still come.
+    /// Stops writes from being resent to `node` after its connection was replaced. The peer may have restarted, and
+    /// would then not recognize them as duplicates. An answer may still arrive.
     mutating func keepFromResending(to node: NodeID) {
         self.found.removeAll(keepingCapacity: true)
         self.forwards.indices(into: &self.found) { $0.isWrite && $0.to == node }
         for index in self.found { self.forwards[index].resendAt = .distantFuture }
     }
 
-    /// Ends what was handed on and is past its deadline. What was half of its time without an answer is sent once more: the answer may
-    /// have met a connection that was not open yet. The owner knows a write again by its `RequestID`, since the connection to it is
-    /// still the same, and so is its life.
+    /// Ends forwarded requests that are past their deadline, and resends those that are unanswered after half their
+    /// timeout. The first answer may have been lost because the return connection was not open yet. The owner
+    /// recognizes a resent write by its `RequestID`, because an unchanged connection means that it has not restarted.
     mutating func expireForwards() {
         let now = self.now
         self.found.removeAll(keepingCapacity: true)
@@ -211,8 +213,8 @@ extension Node {
         }
     }
 
-    /// An owner lets a request wait. One that says nothing to anybody here is not waited for any longer: one more owner is asked to read, and
-    /// of a write nobody knows whether it was done. False when the request goes on waiting.
+    /// Stops waiting for an owner that has sent no messages at all to this node. A read is retried at one other owner,
+    /// and a write fails with an unknown outcome. Returns false if the request keeps waiting.
     private mutating func passByQuietOwner(_ index: Int) -> Bool {
         let operation = self.forwards[index]
         let now = self.now.instant
@@ -235,7 +237,7 @@ extension Node {
         return true
     }
 
-    /// An owner has answered for us.
+    /// Handles the response to a forwarded request.
     mutating func onForwarded(from node: NodeID, _ tag: UInt64, _ response: ClientResponse) {
         if tag == Takeover.tag { return self.noteDead(response, from: node) }
         let kind = OperationKind(tag: tag)
@@ -249,7 +251,7 @@ extension Node {
         let operation = self.forwards[index]
         var response = response
         if case .failed(let failure) = response, operation.wasSentAgain, operation.isWrite {
-            // What it does not know, or refuses, may be what it did when it was asked first.
+            // The write was sent twice, so the first attempt may have taken effect despite this failure.
             if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
         }
         if operation.isDelegated { self.endDelegation(operation, response) }
@@ -262,7 +264,8 @@ extension Node {
             return
         }
         let refusal = self.retryableRefusal(of: operation, in: response)
-        // During a ring change, a Redis connection keeps its own writes in order, and `notMember` must not fail a write.
+        // During a ring change, a Redis connection keeps its own writes in order, and `notMember` must not fail a
+        // write.
         if let refusal, operation.position != nil, refusal != .notMember || !self.isRingChanging {
             self.endForward(index, refusal: refusal)
             return
@@ -304,8 +307,8 @@ extension Node {
             isRefuserFull: refusal == .diskFull)
     }
 
-    /// Lets a request begin again with the next tick when it was refused because the ring changes, and no other owner is left to ask. Until
-    /// two nodes have both kept a step of the change, each may take the other for the owner.
+    /// Queues a request for a retry at the next tick if it was refused during a ring change and no other owner remains.
+    /// Until two nodes have both stored a step of the change, each may consider the other to be the owner.
     private mutating func waitsForRing(_ operation: ForwardOperation, _ tag: UInt64) -> Bool {
         guard let name = operation.request.name,
             operation.deadline.since(self.now.instant) > self.options.tickInterval * 5

@@ -1,39 +1,39 @@
 import GyreBase
 package import NIOCore
 
-/// Decides whom to read, how deeply, and when enough is known (Dynamo §4.5 and §5, read repair).
+/// Decides which replicas a get reads, what it asks of each, and when it is complete (Dynamo §4.5 and §5, read repair).
 ///
-/// One replica is read in full and R − 1 others for a digest of their causal state. Equal digests end the read. Otherwise
-/// one record for each distinct digest is fetched; whoever merges them owes the merge to the replicas that lacked it.
-/// A replica that fails or is slow is replaced by one not asked yet, as long as there is one.
+/// One replica returns its record, and R − 1 others return a digest of their causal state. If the digests are equal,
+/// the read is complete. Otherwise one record is fetched for each distinct digest, and the caller must merge them and
+/// repair the stale replicas. A failed or slow replica is replaced by one that has not been asked yet, if any.
 ///
-/// An absent object has digest 0 and an empty record. Pure value; not shared between threads.
+/// An absent object has digest 0 and an empty record. This is a pure value that is not shared between threads.
 package struct GetMachine: Sendable {
-    /// What to do now.
+    /// The caller's next action.
     package enum Step: Equatable, Sendable {
-        /// Nothing; answers are on their way.
+        /// Wait for outstanding answers.
         case wait
         /// Ask these replicas for a digest.
         case askDigest(SlotSet)
         /// Ask these replicas for the whole record.
         case askRecord(SlotSet)
-        /// R replicas agree; `record` is the answer (empty when absent).
+        /// R replicas agree on this record, which is empty if the object is absent.
         case agreed(ByteBuffer)
-        /// R replicas answered and differ; merge `records`.
+        /// R replicas have answered and they differ. The caller merges `records`.
         case differ
         /// Fewer than R replicas can answer.
         case short(got: Int)
     }
 
-    /// R.
+    /// R, the number of replicas that must answer.
     package let needed: Int
     /// PR: how many of R must be primaries.
     package let primariesNeeded: Int
-    /// Places whose own owner is asked; the others have a fallback, which knows hints only.
+    /// The slots that their owner serves. The other slots have a fallback, which stores only hints.
     package let primaries: SlotSet
     /// Slow owners, which are asked after the other owners.
     package let avoided: SlotSet
-    /// Replicas not asked so far that can be reached.
+    /// Reachable replicas that have not been asked yet.
     package private(set) var idle: SlotSet
     /// Replicas asked for a digest that have not answered.
     package private(set) var digestAsked = SlotSet()
@@ -41,11 +41,12 @@ package struct GetMachine: Sendable {
     package private(set) var recordAsked = SlotSet()
     /// Replicas whose digest is known.
     package private(set) var answered = SlotSet()
-    /// Whole records received, by replica; at most one a replica.
+    /// The full records received, at most one per replica.
     package private(set) var records: [(slot: Int, record: ByteBuffer)] = []
     private var digests: InlineArray<7, UInt64> = InlineArray(repeating: 0)
 
-    /// Reads with R = `needed` from the `reachable` replicas, `primariesNeeded` of them among the `primaries`.
+    /// Creates a read that needs answers from `needed` of the `reachable` replicas, including `primariesNeeded` of the
+    /// `primaries`.
     package init(
         reachable: SlotSet, needed: Int, primaries: SlotSet? = nil, primariesNeeded: Int = 0,
         avoided: SlotSet = SlotSet()
@@ -58,7 +59,7 @@ package struct GetMachine: Sendable {
         self.primariesNeeded = primariesNeeded
     }
 
-    /// Replicas that still owe an answer.
+    /// Replicas that were asked and have not answered.
     package var waiting: SlotSet { self.digestAsked.union(self.recordAsked) }
 
     /// The digest of a replica that has answered.
@@ -69,7 +70,8 @@ package struct GetMachine: Sendable {
         self.answered.first.map { !self.stale(against: self.digests[$0]).isEmpty } ?? false
     }
 
-    /// Starts with the whole record of `own` (the coordinator's slot) and digests of others; `own` is read by the caller.
+    /// Starts the read. The caller reads the full record at `own`, the coordinator's slot, and the returned step
+    /// requests digests from other replicas.
     package mutating func start(own: Int) -> Step {
         invariant(self.idle.contains(own), "the coordinator's slot \(own) is not reachable")
         self.idle.remove(own)
@@ -77,7 +79,7 @@ package struct GetMachine: Sendable {
         return self.next()
     }
 
-    /// The replica at `slot` holds a record with `digest`; 0 when it holds none.
+    /// Handles a digest from the replica at `slot`. The digest is 0 if the replica has no record.
     package mutating func onDigest(_ slot: Int, _ digest: UInt64) -> Step {
         guard self.digestAsked.contains(slot) else { return self.next() }
         self.digestAsked.remove(slot)
@@ -86,7 +88,7 @@ package struct GetMachine: Sendable {
         return self.next()
     }
 
-    /// The replica at `slot` holds `record`, which has `digest`; empty and 0 when it holds none.
+    /// Handles a record from the replica at `slot`. If the replica has none, `record` is empty and `digest` is 0.
     package mutating func onRecord(_ slot: Int, _ record: ByteBuffer, _ digest: UInt64) -> Step {
         guard self.recordAsked.contains(slot) || self.digestAsked.contains(slot) else { return self.next() }
         self.recordAsked.remove(slot)
@@ -97,7 +99,7 @@ package struct GetMachine: Sendable {
         return self.next()
     }
 
-    /// The replica at `slot` cannot answer; another takes its place.
+    /// Handles the failure of the replica at `slot`, and asks another replica if possible.
     package mutating func onFailure(_ slot: Int) -> Step {
         self.idle.remove(slot)
         self.digestAsked.remove(slot)
@@ -106,7 +108,7 @@ package struct GetMachine: Sendable {
         return self.next()
     }
 
-    /// An answer is late: one more replica is asked, if there is one (hedging).
+    /// Hedges a slow read by asking one more replica, if one is left.
     package mutating func onSlow() -> Step {
         guard let slot = self.next(from: self.idle) else { return .wait }
         self.idle.remove(slot)
@@ -120,14 +122,14 @@ package struct GetMachine: Sendable {
         return .askRecord(asked)
     }
 
-    /// Replicas that answered with something else than `digest`: each is stale and owed the merged record.
+    /// Returns the replicas whose digest differs from `digest`. They are stale and need the merged record.
     package func stale(against digest: UInt64) -> SlotSet {
         var slots = SlotSet()
         for slot in self.answered where self.digests[slot] != digest { slots.insert(slot) }
         return slots
     }
 
-    /// What follows from what is known.
+    /// Determines the next step from the answers received so far.
     package mutating func next() -> Step {
         let promised = self.answered.union(self.waiting)
         if !self.isEnough(promised) {
@@ -137,7 +139,7 @@ package struct GetMachine: Sendable {
             }
             self.idle = self.idle.subtracting(asked)
             if !self.isEnough(promised.union(asked)) {
-                // Those already asked are heard first, so that `got` says how many really answered.
+                // Wait for the outstanding answers first, so that `got` is the number of replicas that really answered.
                 return self.waiting.isEmpty ? .short(got: self.answered.count) : .wait
             }
             self.digestAsked = self.digestAsked.union(asked)
@@ -151,7 +153,7 @@ package struct GetMachine: Sendable {
         slots.count >= self.needed && slots.intersection(self.primaries).count >= self.primariesNeeded
     }
 
-    /// A place to ask besides `slots` so that they come nearer to enough; nil when they are, or when there is none.
+    /// Returns the next replica to ask in addition to `slots`, or nil if `slots` suffice or no replica is left.
     private func missing(from slots: SlotSet, idle: SlotSet) -> Int? {
         if slots.intersection(self.primaries).count < self.primariesNeeded {
             return self.next(from: idle.intersection(self.primaries))
@@ -159,7 +161,7 @@ package struct GetMachine: Sendable {
         return slots.count < self.needed ? self.next(from: idle) : nil
     }
 
-    /// Owners know more than their fallbacks, so they are asked first.
+    /// Picks an idle replica. Owners are preferred, because fallbacks store only hints.
     private func next(from idle: SlotSet) -> Int? {
         let owners = idle.intersection(self.primaries)
         return owners.subtracting(self.avoided).first ?? owners.first ?? idle.first

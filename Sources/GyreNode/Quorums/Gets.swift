@@ -5,14 +5,15 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Coordinating a get: one record and R − 1 digests, more only when they differ or are late, and read repair.
+/// Coordinates a get. It reads one record and R − 1 digests, asks for more only if they differ or are late, and repairs
+/// stale replicas.
 extension Node {
-    /// Reads the own disk and asks others.
+    /// Starts the local read and sends the requests to other replicas.
     mutating func beginGet(_ operation: GetOperation) {
         let index = self.gets.place(operation)
         self.gets[index].readAt = self.now.wall
         if operation.strictRequest != nil { self.gets[index].promised = self.promiseToWriters(of: operation.name) }
-        // A second replica would send all of a large journal as well, or a value that is not wanted.
+        // Do not hedge: a second replica would also send the whole large journal, or a value that is not needed.
         if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)
@@ -20,7 +21,7 @@ extension Node {
         self.follow(index, step)
     }
 
-    /// Reads the own disk: the object, or as a fallback the hint about it.
+    /// Reads the object from the local disk, or its hint if this node is a fallback.
     private mutating func readLocally(_ index: Int) {
         let tag = StorageTag(rawValue: self.gets.tag(index))
         let name = self.gets[index].name
@@ -43,7 +44,7 @@ extension Node {
         return self.gets.remove(index)
     }
 
-    /// The own disk has answered a coordinated read.
+    /// Handles the local disk's reply to a coordinated read.
     mutating func onLocalRead(_ tag: UInt64, _ outcome: StorageOutcome) {
         guard let index = self.gets.index(of: tag) else {
             if let name = self.lateReads.removeValue(forKey: tag), case .refused(.corrupt) = outcome {
@@ -71,7 +72,7 @@ extension Node {
         self.follow(index, step)
     }
 
-    /// Another replica has answered a coordinated read, or an attempt to heal.
+    /// Handles another replica's reply to a fetch, which may belong to a get, a lock, a region shipment or a heal.
     mutating func onFetched(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.gets.index(of: tag) else {
             if self.locks.index(of: tag) != nil {
@@ -104,7 +105,7 @@ extension Node {
         self.follow(index, step)
     }
 
-    /// Does what the machine says.
+    /// Performs the step that the `GetMachine` returned.
     private mutating func follow(_ index: Int, _ step: GetMachine.Step) {
         if step != .wait, self.gets[index].machine.hasDifferences, case .get(let get) = self.gets[index].strictRequest {
             let operation = self.removeGet(index)
@@ -128,13 +129,13 @@ extension Node {
             let operation = self.removeGet(index)
             guard operation.readOptions.suffices(record) else { return self.readWhole(operation) }
             if self.mayRevive(record, after: operation), case .get(let get) = operation.strictRequest {
-                // A firm promise would make the next gets take the lock too.
+                // The lock's promise is not firm, because a firm promise would force later gets to take the lock too.
                 return self.getUnderLock(get, operation.target, deadline: operation.deadline, isFirm: false)
             }
             if record.readableBytes == 0,
                 operation.machine.answered.intersection(operation.replicas.primaries).isEmpty
             {
-                // Fallbacks know hints only: what they do not have may well be there.
+                // Only fallbacks answered. They store only hints, so the key may still exist on its owners.
                 self.counters.unavailable += 1
                 let failure = Failure.unavailable(needed: UInt8(operation.machine.needed), got: 0)
                 self.noteSlow(operation, isDone: false)
@@ -163,7 +164,7 @@ extension Node {
         }
     }
 
-    /// Begins a get once more whose reader can do nothing with the tail of a journal.
+    /// Restarts a get to read the whole record, because the tail of the journal is not enough for the reader.
     private mutating func readWhole(_ operation: GetOperation) {
         var again = operation
         again.readOptions.after = nil
@@ -201,13 +202,13 @@ extension Node {
     private func merged(_ records: [(slot: Int, record: ByteBuffer)]) -> Siblings {
         var merged = Siblings()
         for (_, record) in records where record.readableBytes > 0 {
-            // Records were checked when they came in, from the disk or from a peer.
+            // The records were validated when they arrived from the disk or a peer.
             if let siblings = try? Siblings(encoded: record) { merged.merge(siblings) }
         }
         return merged
     }
 
-    /// Sends the merged record to every owner that answered with less (Dynamo §5).
+    /// Sends the merged record to every owner that answered with a stale one (Dynamo §5).
     private mutating func repair(_ operation: GetOperation, _ record: ByteBuffer) {
         let digest = RecordDigest(of: record, name: operation.name)
         let primaries = operation.replicas.primaries
@@ -217,13 +218,13 @@ extension Node {
         }
     }
 
-    /// Lets an owner merge what a read has found; nobody waits for it.
+    /// Sends a record to an owner for merging, without waiting for an acknowledgment.
     mutating func repair(_ name: ObjectName, at owner: NodeID, with record: ByteBuffer) {
         guard owner == self.me else { return self.send(owner, .replicate(tag: 0, name: name, record: record)) }
         self.mergeRecord(record, of: name, from: .readRepair)
     }
 
-    /// What a client is shown of a record: live siblings that have not expired, or only the context.
+    /// Builds the client's response from a record: the live siblings that have not expired, or only the context.
     mutating func found(
         _ record: ByteBuffer, _ name: ObjectName, _ readOptions: ReadOptions, _ wall: WallTime
     ) -> ClientResponse {
@@ -268,7 +269,7 @@ extension Node {
         return shown.hasJournal ? .failed(.corrupt) : .found(record: shown.encoded)
     }
 
-    /// Ends what is past its deadline, hedges what is late, and goes past silent replicas.
+    /// Ends gets that are past their deadline, hedges slow ones, and bypasses silent replicas.
     mutating func expireGets() {
         let now = self.now
         self.found.removeAll(keepingCapacity: true)
@@ -297,7 +298,7 @@ extension Node {
         }
     }
 
-    /// Replicas that have said nothing for too long count as failed.
+    /// Treats replicas that have been silent for too long as failed.
     private mutating func passByQuietReaders(_ index: Int) {
         let (now, tag) = (self.now.instant, self.gets.tag(index))
         self.gets[index].lookedAt = now
@@ -320,7 +321,7 @@ extension Node {
         return false
     }
 
-    /// `node` can no longer be reached: another replica takes its place where one is left.
+    /// Replaces the unreachable `node` with another replica in each get, if one is left.
     mutating func failGets(at node: NodeID) {
         self.found.removeAll(keepingCapacity: true)
         self.gets.indices(into: &self.found) { operation in

@@ -4,16 +4,18 @@ package import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// A get that asks one replica, this one, needs no operation where the record is in memory: nobody is waited for, and nothing repaired.
+/// The fast path for a get with R = 1 whose record is in this node's memory. It needs no `GetOperation`, because it
+/// does not wait for or repair any replica.
 extension Node {
-    /// Whether a get in that bucket asks one replica unless it says otherwise.
+    /// Whether gets in `bucket` use R = 1 by default.
     package mutating func readsOne(in bucket: ByteBuffer) -> Bool {
         let quorum = self.quorum
         guard let properties = self.buckets.table.properties(of: bucket) else { return quorum.reads == 1 }
         return quorum.sizes(properties.reads, properties.primaryReads, standard: quorum.reads)?.all == 1
     }
 
-    /// What `step` would answer to a get with R = 1; nil where it has to be asked. `record` gives what the own store holds, if that is at hand.
+    /// Returns the response to a get with R = 1, or nil if the get must go through `step`. The closure `record` returns
+    /// the local record if it is available in memory.
     package mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
         guard !self.isNoMember, !self.repairs.mustRebuild, !self.isLearningTime(at: now.instant),
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,

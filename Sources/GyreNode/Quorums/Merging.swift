@@ -5,15 +5,15 @@ import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// Where siblings merge by the six rules, and the writes that are made from a read
+/// Decides in which buckets siblings are merged by the six rules, and prepares writes that are based on a read
 /// (docs/internals/causality.md#merging).
 extension Node {
-    /// Whether the siblings of that bucket are read as `Heads`.
+    /// Whether the siblings in `bucket` are merged by the rules of `Heads` when they are read.
     package mutating func mergesByRules(in bucket: ByteBuffer) -> Bool {
         self.hasAdopted(.merging) && self.showsOne(in: bucket)
     }
 
-    /// Whether it has `conflicts=lww`.
+    /// Whether `bucket` has `conflicts=lww`.
     mutating func showsOne(in bucket: ByteBuffer) -> Bool {
         Self.showsOne(in: bucket, with: self.buckets.table.properties(of: bucket))
     }
@@ -23,8 +23,8 @@ extension Node {
         properties?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
     }
 
-    /// The write of who has read `record` at that time, where it showed a value of the date `latest`. It supersedes all that was read, and its
-    /// coordinator may hold less than that.
+    /// Prepares a write that is based on `record`, which was read at `time` and showed a value with the timestamp
+    /// `latest`. The write supersedes everything that was read, even if its coordinator stores only part of that.
     mutating func prepared(_ write: WriteRequest, after record: ByteBuffer, at time: WallTime, latest: HybridTime?)
         -> WriteRequest
     {

@@ -2,43 +2,43 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// How many replicas an operation needs of the owners that reads go to, and of those of the other ring. The two differ only while N
-/// changes. Pure value.
+/// The number of replicas that an operation needs in the read ring (the ring that serves reads) and in the other ring
+/// of a ring change. The two numbers differ only while N changes.
 package struct Needed: Hashable, Sendable, ExpressibleByIntegerLiteral {
     private let first: UInt8
     private let second: UInt8
 
-    /// Of the owners that reads go to, and of the others.
+    /// `first` is the number for the read ring, and `second` the number for the other ring.
     package init(_ first: Int, _ second: Int) {
         (self.first, self.second) = (UInt8(truncatingIfNeeded: first), UInt8(truncatingIfNeeded: second))
     }
 
-    /// As many of both.
+    /// Uses the same number for both rings.
     package init(_ count: Int) { self.init(count, count) }
 
-    /// As many of both.
+    /// Uses the same number for both rings.
     package init(integerLiteral count: Int) { self.init(count, count) }
 
-    /// Of the owners that reads go to.
+    /// The number needed in the read ring.
     var ofRead: Int { Int(self.first) }
-    /// Of the owners of the other ring.
+    /// The number needed in the other ring.
     var ofOther: Int { Int(self.second) }
-    /// So many nodes it takes at least.
+    /// The larger of the two numbers, which is the minimum number of distinct nodes.
     var most: Int { Int(max(self.first, self.second)) }
 
-    /// Whether it is less than `other` in some ring.
+    /// Whether the number is lower than in `other` for at least one ring.
     func isBelow(_ other: Needed) -> Bool { self.first < other.first || self.second < other.second }
 
-    /// The larger number of each ring.
+    /// Returns the larger number for each ring.
     func raised(to other: Needed) -> Needed { Needed(max(self.ofRead, other.ofRead), max(self.ofOther, other.ofOther)) }
 
-    /// The smaller number of each ring.
+    /// Returns the smaller number for each ring.
     func lowered(to other: Needed) -> Needed {
         Needed(min(self.ofRead, other.ofRead), min(self.ofOther, other.ofOther))
     }
 
-    /// How many of `places` there are, and how many are needed, in the list of owners that is furthest from enough. Without `lists` both
-    /// rings have the same owners.
+    /// Counts `places` against the quorum of each ring, and returns the tally that is furthest from its quorum. `lists`
+    /// is nil if both rings have the same owners.
     func tally(_ places: SlotSet, in lists: (SlotSet, SlotSet)?) -> Tally {
         guard let lists else { return Tally(got: places.count, needed: self.most) }
         let first = Tally(got: places.intersection(lists.0).count, needed: self.ofRead)
@@ -47,7 +47,7 @@ package struct Needed: Hashable, Sendable, ExpressibleByIntegerLiteral {
     }
 }
 
-/// The arithmetic of a quorum, as clients are told it.
+/// The numbers of available and required replicas, as reported to clients.
 struct Tally {
     let got: Int
     let needed: Int
@@ -56,7 +56,7 @@ struct Tally {
     var failure: Failure { .unavailable(needed: UInt8(self.needed), got: UInt8(self.got)) }
 }
 
-/// N, R and W of the ring that reads go to, and of the other one while the ring changes; else twice the same.
+/// N, R and W of the read ring and of the other ring. They are equal unless the ring is changing.
 struct Quorums {
     let read: Quorum
     let other: Quorum
@@ -64,26 +64,26 @@ struct Quorums {
     /// The larger N.
     var replicasMost: Int { max(self.read.replicas, self.other.replicas) }
 
-    /// One number for each ring.
+    /// Computes one number for each ring.
     @inline(__always)
     func each(_ number: (Quorum) -> Int) -> Needed { Needed(number(self.read), number(self.other)) }
 }
 
-/// How many replicas operations ask for. What a request leaves open is its bucket's choice, then the node's.
+/// The quorum sizes of operations. A size that the request omits comes from the bucket, and otherwise from the node.
 extension Node {
-    /// N, R and W in force: those of the ring that reads go to.
+    /// The current N, R and W, which are those of the read ring.
     package var quorum: Quorum { self.ringChange.quorums?.read ?? self.options.quorum }
 
     var quorums: Quorums { self.ringChange.quorums ?? Quorums(read: self.options.quorum, other: self.options.quorum) }
 
-    /// R and PR; nil when a number is not one of 1 to N.
+    /// Returns R and PR, or nil if the request specifies a number outside 1 to N.
     mutating func needed(by get: GetRequest) -> (all: Int, primaries: Int)? {
         let quorums = self.quorums
         guard get.reads.fits(quorums), get.primaryReads.fits(quorums) else { return nil }
         return self.neededToRead(in: get.name.bucket, get.reads, primaries: get.primaryReads)
     }
 
-    /// R and PR of an admitted request in the ring that reads go to. A number from a larger N counts as all replicas.
+    /// Returns R and PR of an admitted request in the read ring. A number above N is reduced to N.
     mutating func neededToRead(
         in bucket: ByteBuffer, _ reads: QuorumSize, primaries: QuorumSize
     ) -> (all: Int, primaries: Int)? {
@@ -94,7 +94,7 @@ extension Node {
             standard: quorum.reads)
     }
 
-    /// W and PW in each ring; nil when a number is not one of 1 to N.
+    /// Returns W and PW for each ring, or nil if the request specifies a number outside 1 to N.
     mutating func needed(by write: WriteRequest, in quorums: Quorums) -> (all: Needed, primaries: Needed)? {
         let (bucket, wanted) = (self.buckets.table.properties(of: write.name.bucket), write.sizes)
         guard wanted.all.fits(quorums), wanted.primaries.fits(quorums) else { return nil }
@@ -106,7 +106,7 @@ extension Node {
         return (Needed(first.all, second.all), Needed(first.primaries, second.primaries))
     }
 
-    /// The same for either.
+    /// Returns R and PR for a get, or W and PW for a write.
     mutating func needed(by request: ClientRequest) -> (all: Needed, primaries: Needed)? {
         switch request {
         case .get(let get): self.needed(by: get).map { (Needed($0.all), Needed($0.primaries)) }
@@ -115,19 +115,19 @@ extension Node {
         }
     }
 
-    /// How many owners a listing of that bucket asks, or one of all buckets.
+    /// The number of owners that a listing asks. `bucket` is nil for a listing of all buckets.
     mutating func neededToList(_ bucket: ByteBuffer?) -> Int {
         let (size, quorum) = (bucket.flatMap { self.buckets.table.properties(of: $0) }?.reads ?? .standard, self.quorum)
         return quorum.size(size, standard: quorum.reads) ?? quorum.reads
     }
 
-    /// How many disks have a write of that bucket before its client is told, unless the request asks for another number.
+    /// The default W of `bucket`.
     mutating func standardWrites(of bucket: ByteBuffer) -> Needed {
         let size = self.buckets.table.properties(of: bucket)?.writes ?? .standard
         return self.quorums.each { $0.size(size, standard: $0.writes) ?? $0.writes }
     }
 
-    /// So many owners have one among them that has every acknowledged write.
+    /// N − W + 1: for any acknowledged write, a set of this many owners includes one that stores it.
     mutating func overlap(in bucket: ByteBuffer) -> Needed {
         let (writes, quorums) = (self.standardWrites(of: bucket), self.quorums)
         return Needed(quorums.read.replicas - writes.ofRead + 1, quorums.other.replicas - writes.ofOther + 1)
@@ -135,7 +135,7 @@ extension Node {
 }
 
 extension Quorum {
-    /// How many replicas are asked for, and how many of them must be owners.
+    /// Resolves two quorum sizes to the number of replicas needed and the number of those that must be owners.
     func sizes(_ wanted: QuorumSize, _ primaries: QuorumSize, standard: Int) -> (all: Int, primaries: Int)? {
         guard let all = self.size(wanted, standard: standard) else { return nil }
         switch primaries {
@@ -145,7 +145,8 @@ extension Quorum {
         }
     }
 
-    /// A number is cut to N: a bucket may have it from a larger N, and a request from the other ring.
+    /// Resolves a quorum size. A count is capped at N, because a bucket's setting may date from a larger N, and a
+    /// request's count may be meant for the other ring.
     fileprivate func size(_ wanted: QuorumSize, standard: Int) -> Int? {
         switch wanted {
         case .standard: standard
@@ -159,10 +160,10 @@ extension Quorum {
 }
 
 extension QuorumSize {
-    /// The request's own size, else the bucket's.
+    /// Returns this size if the request specified one, and otherwise the bucket's size.
     fileprivate func filled(by bucket: QuorumSize?) -> QuorumSize { self == .standard ? bucket ?? self : self }
 
-    /// Whether a request may ask for it.
+    /// Whether this size is valid in a request.
     fileprivate func fits(_ quorums: Quorums) -> Bool {
         if case .count(let count) = self { count >= 1 && Int(count) <= quorums.replicasMost } else { true }
     }

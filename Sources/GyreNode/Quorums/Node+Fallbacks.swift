@@ -6,7 +6,7 @@ import NIOCore
 
 /// Sloppy quorums: choosing a fallback for an unreachable owner, and serving as one.
 extension Node {
-    /// A healthy node that has no place among `replicas` yet: the next one clockwise.
+    /// Returns the next healthy node clockwise on the ring that is not in `replicas` yet.
     func fallback(besides replicas: ReplicaSet, for token: Token) -> NodeID? {
         let list = self.ring.preferenceList(for: token) {
             self.isReachable($0) && !self.peers.quiet.contains($0) && !self.peers.degraded.contains($0)
@@ -15,11 +15,11 @@ extension Node {
         return list.slots.first { replicas.place(of: $0.node) == nil }?.node
     }
 
-    /// Another coordinator asks this node to stand in for `target`.
+    /// Handles a coordinator's request to store a hint for `target`.
     mutating func onHint(from node: NodeID, _ tag: UInt64, for target: NodeID, _ name: ObjectName, _ record: ByteBuffer)
     {
         guard target != self.me else {
-            // It was taken for unreachable by somebody else.
+            // Another node considered this node unreachable. The hint is for this node, so it is merged directly.
             return self.onReplicate(from: node, tag, name, record)
         }
         self.observe(record)
@@ -37,7 +37,7 @@ extension Node {
         self.store(.hint(work, hint))
     }
 
-    /// Another coordinator reads what is kept for `target`.
+    /// Handles a coordinator's request to read the hint stored for `target`.
     mutating func onFetchHint(from node: NodeID, _ tag: UInt64, for target: NodeID, _ name: ObjectName, whole: Bool) {
         guard target != self.me else { return self.onFetch(from: node, tag, name, whole ? .record : .digest) }
         guard self.inFlight < self.options.inFlightMax else {
@@ -49,7 +49,7 @@ extension Node {
         self.store(.hint(work, read))
     }
 
-    /// The disk has answered a request that another coordinator made of this fallback.
+    /// Handles the disk's reply to a request that this node serves as a fallback.
     mutating func onFallbackWork(_ work: FallbackWork, _ outcome: StorageOutcome) {
         switch work {
         case .store(let node, let tag, let target, let bytes):

@@ -6,7 +6,8 @@ import NIOCore
 
 /// Sends an owner the part of a journal that it lacks, within the put that found the gap.
 extension Node {
-    /// An owner cannot use the tail of a put: it gets all that it lacks from this node's disk, as part of the same put.
+    /// Handles an owner that is too far behind to apply the journal tail of a put. This node reads the missing entries
+    /// from its disk and sends them as part of the same put.
     mutating func onBehind(_ node: NodeID, _ tag: UInt64, _ mark: JournalMark) {
         if let lock = self.locks.index(of: tag) { return self.onConfirmed(lock, by: node, .overloaded) }
         guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node),
@@ -14,7 +15,7 @@ extension Node {
         else { return }
         let lag = JournalLag(node: node, name: self.puts[index].name)
         if let earlierPut = self.handoff.beginTransfer(lag, put: tag, self) {
-            // Writes go on meanwhile, and each would send it all once more.
+            // A transfer is already running. Without this check, every further write would send the journal again.
             if earlierPut != tag { self.onReplicated(from: node, tag, .overloaded) }
             return
         }
@@ -27,7 +28,8 @@ extension Node {
         self.store(.read(work, lag.name, ReadOptions(headOnly: false, journal: mark).depth))
     }
 
-    /// The disk has what an owner lacks. The record may be a later one than that of the put, which it covers then.
+    /// Sends the entries that the disk has read to the lagging owner. The record may be newer than the put, in which
+    /// case it includes the put.
     mutating func onCatchUpRead(_ lag: JournalLag, _ tag: UInt64, after mark: JournalMark?, _ outcome: StorageOutcome) {
         guard case .record(let record) = self.fetchOutcome(outcome, lag.name) else {
             return self.onReplicated(from: lag.node, tag, .corrupt)
@@ -43,11 +45,11 @@ extension Node {
             let deadline = self.now.instant.advanced(by: .transfer(ofBytes: record.readableBytes))
             self.puts[index].deadline = max(self.puts[index].deadline, deadline)
             self.puts[index].resendAt = .distantFuture
-            // Once the client has its answer, the acknowledgment counts for nothing, and a later record serves as well.
+            // Once the client has its answer, the acknowledgment no longer matters, so a newer record is acceptable.
             if self.puts[index].machine.isAnswered { ballot = nil }
         }
         if let ballot {
-            // A later ballot may have dropped the put, so its acceptance proves nothing.
+            // A later ballot may have dropped the put, so an acknowledgment of this record would not confirm the put.
             guard self.clusterID.map({ Siblings.ballot(of: $0, in: record) }) == ballot else {
                 return self.onReplicated(from: lag.node, tag, .overwritten)
             }

@@ -3,7 +3,7 @@ package import GyreCausality
 import GyreMessages
 package import NIOCore
 
-/// Where collections may be large (docs/internals/collections.md#large-collections).
+/// Decides in which buckets collections may be large (docs/internals/collections.md#large-collections).
 extension Node {
     /// The limits of the collections in a bucket. Two large siblings would not fit into a frame, so the higher limit
     /// applies only where writes leave no siblings.
@@ -12,8 +12,9 @@ extension Node {
         return allowsLarge ? self.options.strictCollectionLimits : self.options.strictCollectionLimits.withoutLarge
     }
 
-    /// How much a get asks of the replicas. A reader that does not understand journals is refused a large collection, and
-    /// the mark suffices for that. If the key turns out to be an ordinary journal, the get reads it again.
+    /// Determines how much of a record a get reads. A reader that does not understand journals is refused a large
+    /// collection, so only the journal mark is read for it. If the journal turns out to be ordinary, the get rereads
+    /// it.
     mutating func readOptions(for get: GetRequest) -> ReadOptions {
         var options = ReadOptions(headOnly: get.headOnly, journal: get.journal)
         options.isRaw = get.isRaw
@@ -35,7 +36,8 @@ extension Node {
         return put.metadata.trimming(limits.trim(ofWhole: bytes))
     }
 
-    /// Refuses a put of a large collection where none may be written. A put with a ballot was checked when it took the lock.
+    /// Refuses a put of a large collection in a bucket that does not allow them. A put with a ballot was already
+    /// checked when it took the lock.
     mutating func refusal(ofLarge put: PutRequest) -> Failure? {
         guard put.proposal == nil, put.metadata.trim != nil, !self.collectionLimits(in: put.name.bucket).allowsLarge
         else { return nil }
@@ -52,7 +54,8 @@ extension TimeSpan {
 }
 
 extension LockOperation {
-    /// Allows for reading, and perhaps confirming, all of a large journal of which `record` has a part.
+    /// Extends the operation so that it can read, and if necessary confirm, the whole large journal that `record` is
+    /// part of.
     mutating func allowTransfer(of record: ByteBuffer, at now: Instant) {
         guard let version = Siblings.largeJournal(in: record), version.journalBytes > 16 << 20 else { return }
         self.rounds += 4

@@ -1,11 +1,11 @@
 import GyreBase
 import GyreRing
 
-/// Who is asked for an object.
+/// Selects the replicas of an object.
 extension Node {
-    /// The owners of the partition of `token`, with fallbacks for those that cannot be reached if there may be any.
+    /// Returns the owners of the partition of `token`. If `isSloppy` is true, fallbacks replace unreachable owners.
     ///
-    /// While the ring changes, what is not a read asks the owners of both rings.
+    /// During a ring change, every operation except a read uses the owners in both rings.
     mutating func replicaSet(of token: Token, isSloppy: Bool, isRead: Bool) -> ReplicaSet {
         let owners = self.ring.owners(of: self.ring.partition(of: token))
         if !isRead, let other = self.otherRing {
@@ -28,12 +28,12 @@ extension Node {
         return replicas
     }
 
-    /// The places of a replica set that can be reached.
+    /// The slots of `replicas` whose nodes are reachable.
     mutating func reachablePlaces(_ replicas: ReplicaSet) -> SlotSet {
         replicas.reachablePlaces { self.isReachable($0) }
     }
 
-    /// The places of a preference list that can be reached.
+    /// The slots of a preference list whose nodes are reachable.
     mutating func reachableSlots(_ owners: ArraySlice<NodeID>) -> SlotSet {
         self.reachablePlaces(ReplicaSet(owners: owners))
     }

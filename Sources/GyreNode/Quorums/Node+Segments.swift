@@ -11,9 +11,9 @@ struct CachedSealingTable {
     let table: SealingTable
 }
 
-/// What the executor asks for the segments of long lists; `Store` says what each means.
+/// The queries that the executor makes about the segments of long lists. The `Store` protocol documents them.
 extension Node {
-    /// Whether the own disk may have any.
+    /// Whether the local disk may contain keys of `bucket`.
     package mutating func mayHaveKeys(in bucket: ByteBuffer) -> Bool {
         !self.isNoMember && !self.draining
             && !self.trees.buckets.runs(
@@ -21,7 +21,7 @@ extension Node {
             ).runs.isEmpty
     }
 
-    /// Nil if the cluster is not a region. Every write asks for it, so it is cached.
+    /// The sealing table, or nil if the cluster is not a region. It is cached, because every write uses it.
     package var sealingTable: SealingTable? {
         let state = self.regions
         guard !state.name.isEmpty else { return nil }
@@ -42,7 +42,7 @@ extension Node {
         return table
     }
 
-    /// Among those that can be reached.
+    /// Whether this node is the first reachable owner of `name`.
     package mutating func isFirstOwner(of name: ObjectName) -> Bool {
         self.ring.owners(of: self.ring.partition(of: name.token)).first { self.isReachable($0) } == self.me
     }
@@ -63,7 +63,7 @@ extension Node {
         }
     }
 
-    /// Whether one of these objects has too few owners for a locked write without those that are slow or silent.
+    /// Whether a locked write to any of these objects would need an owner that is slow or silent.
     package mutating func needsSlowOwner(_ names: [ObjectName]) -> Bool {
         guard self.avoidsAnyPeer || !self.peers.quiet.isEmpty else { return false }
         for name in names {
@@ -77,7 +77,7 @@ extension Node {
         return false
     }
 
-    /// A majority at least.
+    /// Returns the default W of the bucket of `name`, raised to at least a majority.
     package mutating func safeWrites(like name: ObjectName) -> QuorumSize {
         let writes = self.standardWrites(of: name.bucket).ofRead
         return writes <= self.quorum.majority ? .quorum : writes < self.quorum.replicas ? .count(UInt8(writes)) : .all

@@ -54,7 +54,8 @@ extension Node {
     private mutating func needsConnections(_ request: ClientRequest, _ target: ReplyTarget) -> Bool {
         guard !self.isNoMember else { return false }
         if case .peer = target {
-            // The sender of any other request tries another owner, which is faster.
+            // Of the requests from peers, only clears wait. For the others, it is faster if the sender tries another
+            // owner.
             guard case .admin(.clear) = request else { return false }
         }
         switch request {
@@ -110,7 +111,7 @@ extension Node {
             && replicas.owners.contains { self.startup.expects($0) }
     }
 
-    /// Whether that is true of any partition that a listing reads.
+    /// Whether any partition has too few reachable owners for a listing while a first connection is still expected.
     private mutating func expectsOwners(toList bucket: ByteBuffer?) -> Bool {
         guard self.ring.members.contains(where: { self.startup.expects($0.node) }) else { return false }
         let needed = self.neededToList(bucket)

@@ -5,17 +5,17 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Whom the answer to an operation goes to.
+/// The recipient of an operation's response.
 enum ReplyTarget: Sendable {
     /// A client of this node.
     case client(ReplyAddress)
     /// A peer that forwarded a client's operation under its own tag.
     case peer(NodeID, tag: UInt64)
-    /// A hold of this node, whose put it is.
+    /// The local lock operation with this tag, which issued the put.
     case lock(UInt64)
-    /// A `ClearOperation` of this node, and the place of what it asks for.
+    /// A local `ClearOperation`, and the index of the request within it.
     case clear(UInt64, place: Int)
-    /// What another region has sent, and the place in it.
+    /// A batch received from another region, and the index of the record within it.
     case region(UInt64, place: Int)
     /// The `ClusterSurvey` of a connection to another region.
     case survey(connection: UInt64)
@@ -23,7 +23,7 @@ enum ReplyTarget: Sendable {
     case setQueue(UInt64)
     /// The verification of the merge with this tag.
     case verification(UInt64)
-    /// The node itself, which does not wait for it.
+    /// An internal request whose response is discarded.
     case nobody
 
     /// Whether the request came from outside the node, and may therefore arrive twice.
@@ -34,10 +34,10 @@ enum ReplyTarget: Sendable {
         }
     }
 
-    /// A listing for a survey asks all owners, and shows each object as its encoded name.
+    /// Whether this is a survey, whose listing asks all owners and returns each object as its encoded name.
     var isSurvey: Bool { if case .survey = self { true } else { false } }
 
-    /// Whether the operation may still be forwarded; once is enough.
+    /// Whether the operation may still be forwarded. An operation is forwarded at most once.
     var mayForward: Bool {
         switch self {
         case .client, .lock, .clear, .survey, .setQueue, .verification, .nobody: true
@@ -54,27 +54,27 @@ struct Route {
     /// PR or PW.
     let primariesNeeded: Needed
     let deadline: Instant
-    /// Whether it is linearizable, and the ballot of a write that has one.
+    /// Whether the request is linearizable. `proposal` carries the ballot of a write that has one.
     var isStrict = false
     var proposal: WriteProposal?
-    /// False if this node must forward it even as an owner.
+    /// False if this node must forward the request even if it is an owner.
     var mayCoordinate = true
 }
 
-/// What was settled about an operation when it was let in.
+/// The parameters of an operation that were determined when it was admitted.
 struct Admission {
     let target: ReplyTarget
     let replicas: ReplicaSet
-    /// This node's place.
+    /// This node's slot in `replicas`.
     let localIndex: Int
-    /// Whether fallbacks count.
+    /// Whether fallbacks count toward the quorum.
     let isSloppy: Bool
     /// W.
     let needed: Needed
     /// PW.
     let primariesNeeded: Needed
     let deadline: Instant
-    /// As in `Route`.
+    /// Whether the request is linearizable.
     var isStrict = false
     var proposal: WriteProposal?
 }
@@ -82,31 +82,32 @@ struct Admission {
 /// A put or delete coordinated here.
 struct PutOperation {
     let target: ReplyTarget
-    /// Further callers that sent the same request while it was under way.
+    /// Other callers that sent the same request while it was in flight.
     var followers: [ReplyTarget] = []
     let request: ClientRequest
     let id: RequestID
     let name: ObjectName
     var replicas: ReplicaSet
     let localIndex: Int
-    /// Whether a fallback may take the place of an owner that fails meanwhile, and how many have.
+    /// Whether a fallback may replace an owner that fails during the write. `fallbacks` counts the replacements.
     let isSloppy: Bool
     var fallbacks = 0
     let started: Instant
     var deadline: Instant
-    /// When replicas that have not answered are sent the record once more.
+    /// When the record is resent to replicas that have not answered.
     var resendAt: Instant
-    /// When it is looked whether they have said anything meanwhile, and whether others were asked in the place of some that have not.
+    /// When to check next for silent replicas. `hasPassedBy` is true once fallbacks have replaced some of them.
     var lookAt = Instant.distantFuture
     var hasPassedBy = false
-    /// The owners that were sent the record during the own sync, and those of them that have it on disk before it has ended.
+    /// The owners that were sent the record during the local sync, and those that acknowledged it before the sync
+    /// ended.
     var early = (sent: SlotSet(), acked: SlotSet())
     var machine: PutMachine
-    /// The state of the ring that it was begun under.
+    /// The ring generation in which the operation began.
     let generation: UInt64
-    /// The record that stands on the own disk, and its context, once it does.
+    /// The record and its context, once the local disk has stored them.
     var stored: (record: ByteBuffer, context: VersionVector)?
-    /// How long the own disk took, once it has answered.
+    /// The latency of the local disk, once it has answered.
     var localDisk: TimeSpan?
     /// The ballot of a write to a strict key.
     let ballot: WriteBallot?
@@ -129,9 +130,9 @@ struct GetOperation {
     let started: Instant
     let deadline: Instant
     var hedged = false
-    /// When it was last looked whether replicas that have not answered say anything.
+    /// When the operation last checked for silent replicas.
     var lookedAt: Instant?
-    /// How long the own disk took, once it has answered.
+    /// The latency of the local disk, once it has answered.
     var localDisk: TimeSpan?
     var machine: GetMachine
     /// The request if the key is strict. It is repeated under the lock if the replicas differ.
@@ -144,7 +145,7 @@ struct GetOperation {
     var lookAt: Instant { (self.lookedAt ?? self.started).advanced(by: QuietPeers.checkInterval) }
 }
 
-/// A client's operation handed to an owner.
+/// A request that was forwarded to an owner.
 struct ForwardOperation {
     let target: ReplyTarget
     let request: ClientRequest
@@ -153,40 +154,40 @@ struct ForwardOperation {
     let isSecond: Bool
     let started: Instant
     let deadline: Instant
-    /// When an owner that has not answered is sent it once more, and whether it was.
+    /// When the request is resent if the owner has not answered.
     var resendAt: Instant
     var wasSentAgain = false
-    /// When it is looked whether the owner has said anything meanwhile.
+    /// When to check next whether the owner is silent.
     var lookAt = Instant.distantFuture
-    /// When a read is also sent to a second owner, and that owner.
+    /// When a read is also sent to a second owner. `hedge` is that owner.
     var hedgeAt = Instant.distantFuture
     var hedge: NodeID?
     /// The position of a write among the forwarded writes of its key, if `ForwardingState` keeps it in order.
     var position: UInt64?
     let isWrite: Bool
     let needed: UInt8
-    /// The state of the ring by which the owner was chosen.
+    /// The ring generation in which the owner was chosen.
     let generation: UInt64
     /// Whether this node is an owner, and coordinates the write itself if the other owner refuses it.
     var isDelegated = false
 
-    /// Only plain `SET`s are sent by a pipeline before the previous write of their key has ended.
+    /// Whether this is a plain `SET`, the only write that a pipeline sends before the key's previous write has ended.
     var isPlainSet: Bool { if case .write(let write) = self.request { write.isPlainSet } else { false } }
 
-    /// What its client is told when no answer will come. A write may have reached the owner.
+    /// The failure that the client receives if no answer arrives. A write may still have reached the owner.
     var unanswered: Failure {
         self.isWrite ? .unknown(needed: self.needed, got: 0) : .unavailable(needed: self.needed, got: 0)
     }
 }
 
 extension ArraySlice<NodeID> {
-    /// The place of `node` in a preference list, 0 to N − 1.
+    /// The slot of `node` in a preference list, from 0 to N − 1.
     func slot(of node: NodeID) -> Int? {
-        // Numbers are compared in place; comparing nodes is a call into another module.
+        // Compare the raw values, because comparing `NodeID`s is a call into another module.
         for index in self.indices where self[index].rawValue == node.rawValue { return index - self.startIndex }
         return nil
     }
 
-    /// The node at a place of a preference list.
+    /// The node at `slot` in a preference list.
     func node(at slot: Int) -> NodeID { self[self.startIndex + slot] }
 }

@@ -12,7 +12,7 @@ struct PeerLatencies {
 
     private var estimates: [NodeID: Estimate] = [:]
 
-    /// `node` answered after `span`.
+    /// Records that `node` answered after `span`.
     mutating func record(_ node: NodeID, _ span: TimeSpan) {
         let sample = max(0, span.nanoseconds)
         guard let index = self.estimates.index(forKey: node) else {
@@ -26,11 +26,11 @@ struct PeerLatencies {
         self.estimates.values[index] = estimate
     }
 
-    /// A span that `node` rarely exceeds; nil when it never answered.
+    /// A latency that `node` rarely exceeds, or nil if it has never answered.
     func bound(_ node: NodeID) -> TimeSpan? {
         self.estimates[node].map { TimeSpan(nanoseconds: $0.mean + 4 * $0.deviation) }
     }
 
-    /// `node` left or died: its past says nothing about its future.
+    /// Discards the estimate for a node that has left or died, because its old latencies no longer predict anything.
     mutating func forget(_ node: NodeID) { self.estimates[node] = nil }
 }

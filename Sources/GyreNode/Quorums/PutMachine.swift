@@ -1,18 +1,19 @@
 import GyreBase
 
-/// Counts who has a write on disk (Dynamo §4.5; W counts distinct nodes, the coordinator's disk as one).
+/// Counts the replicas that have a write on disk (Dynamo §4.5). W counts distinct nodes, including the coordinator.
 ///
-/// Each replica is a slot of the preference list, so one replica that answers twice counts once.
-/// Answers once: after a verdict other than `pending`, every further input yields `pending`.
-/// Pure value; not shared between threads.
+/// Replicas are identified by their slot in the preference list, so a replica that answers twice counts once. The
+/// machine gives only one verdict, after which every input returns `pending`. It is a pure value that is not shared
+/// between threads.
 package struct PutMachine: Sendable {
-    /// What the coordinator knows so far.
+    /// The outcome of the write so far.
     package enum Verdict: Equatable, Sendable {
-        /// Neither W acknowledgements yet, nor the certainty that they cannot come.
+        /// Fewer than W replicas have acknowledged the write, but W can still be reached.
         case pending
-        /// At least W distinct replicas have it durable.
+        /// The write is durable on at least W distinct replicas.
         case stored(acks: Int)
-        /// W can no longer be reached, or not in time. `acks` replicas have it, so it may yet take effect.
+        /// W cannot be reached, or the deadline has passed. `acks` replicas store the write, so it may still take
+        /// effect.
         case unknown(acks: Int)
     }
 
@@ -20,19 +21,19 @@ package struct PutMachine: Sendable {
     private let writes: Needed
     /// PW: how many of W must be primaries.
     package let primariesNeeded: Needed
-    /// Places whose own owner is asked; the others have a fallback.
+    /// The slots that their owner serves. The other slots have a fallback.
     private var primaries: SlotSet
-    /// While the ring changes: the places of either list of owners, each of which needs its own W.
+    /// During a ring change, the slots of the owners in each ring. Each ring needs its own W.
     private let lists: (SlotSet, SlotSet)?
-    /// Replicas that have it durable.
+    /// Replicas on which the write is durable.
     package private(set) var acked = SlotSet()
     /// Replicas that may still answer.
     package private(set) var waiting: SlotSet
     private var answered = false
 
-    /// Waits for `needed` of the `replicas` of a key, `primariesNeeded` of them among the `primaries`.
+    /// Waits for `needed` of the `replicas` of a key, including `primariesNeeded` of the `primaries`.
     ///
-    /// With `lists`, each of the two wants its own number.
+    /// If `lists` is given, each of the two rings must reach its own quorum.
     package init(
         replicas: SlotSet, needed: Needed, primaries: SlotSet? = nil, primariesNeeded: Needed = 0,
         lists: (SlotSet, SlotSet)? = nil
@@ -45,13 +46,13 @@ package struct PutMachine: Sendable {
         self.lists = lists
     }
 
-    /// W, of the list of owners that is furthest from it; a verdict counts the acknowledgements of the same list.
+    /// W of the ring that is furthest from its quorum. A verdict counts the acknowledgments in the same ring.
     package var needed: Int { self.writes.tally(self.acked, in: self.lists).needed }
 
     /// Whether the client has its answer.
     package var isAnswered: Bool { self.answered }
 
-    /// The owner at `slot` cannot be reached any more and another node is asked in its place.
+    /// Notes that a fallback has replaced the owner at `slot`.
     package mutating func onFallback(_ slot: Int) {
         self.primaries.remove(slot)
         self.waiting.insert(slot)

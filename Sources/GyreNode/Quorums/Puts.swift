@@ -5,12 +5,13 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Coordinating a put or delete: own disk first, then the other replicas, then the client.
+/// Coordinates a put or delete: writes to the local disk, then to the other replicas, and then answers the client.
 ///
-/// The record leaves this node only after its own disk has it, but for `onStaged`. A context entry `(n, c)` claims all dots of n up to c, which
-/// is true exactly as long as n never forgets a dot that another node has seen; docs/internals/causality.md.
+/// Except in `onStaged`, a record is sent to other nodes only after it is durable on the local disk. A context entry
+/// `(n, c)` covers all dots of node n up to counter c. That is correct only if n never loses a dot that another node
+/// has seen (docs/internals/causality.md).
 extension Node {
-    /// Starts a write on the own disk. A fallback's own copy is a hint.
+    /// Starts a write on the local disk. If this node is a fallback, it stores the write as a hint.
     mutating func beginWrite(_ request: ClientRequest, _ write: WriteRequest, _ admission: Admission) {
         if !self.transactions.parts.isEmpty, self.waitsForTransaction(write, admission) { return }
         if !self.ballots.sets.queues.isEmpty, self.joinDelegatedSets(write, admission) { return }
@@ -54,10 +55,10 @@ extension Node {
                 ballot: admission.proposal?.ballot, holdsLock: admission.proposal?.isPlainSet ?? false))
     }
 
-    /// Answers a write that this coordinator knows already, whatever else it would say today: it may have lost the key since, or
-    /// stop. False when it does not know it.
+    /// Answers a repeated write from the request log, and returns false if the write is not in the log. This takes
+    /// precedence over any refusal, because the node may since have lost ownership of the key or begun to shut down.
     mutating func answerAgain(_ id: RequestID, _ target: ReplyTarget) -> Bool {
-        // The put of a hold has the name of the request that it is done for.
+        // A locked write reuses the ID of its request, so it is not a duplicate.
         if case .lock = target { return false }
         guard let entry = self.requestLog[id] else { return false }
         self.counters.deduplicated += 1
@@ -88,7 +89,7 @@ extension Node {
         return self.update(for: write.asPut, dot, proposal: admission.proposal, mayDelegate: mayDelegate)
     }
 
-    /// What a put does to a record, under that dot.
+    /// Builds the storage update that applies `put` with the given dot.
     mutating func update(for put: PutRequest, _ dot: Dot, proposal: WriteProposal?, mayDelegate: Bool = false) -> Update
     {
         let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
@@ -104,7 +105,7 @@ extension Node {
             && !put.metadata.isEnding && !put.metadata.isAppending
             && Collection.Kind(put.metadata) != nil && self.tryToAdopt(.journals)
         var metadata = beginsJournal ? self.metadata(ofWhole: put).appending(to: .start) : put.metadata
-        // The node that asks for the journal of a string may have adopted the format a moment before this one.
+        // The node that requests a string journal may have adopted the format slightly earlier than this node.
         if !self.hasAdopted(.largeValues), put.metadata.appendsTo == .start { metadata = metadata.withoutAppending }
         let version = Version(
             dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry, metadata: metadata,
@@ -118,7 +119,8 @@ extension Node {
             skipsClientLimits: put.skipsClientLimits, proposal: proposal, mayDelegate: mayDelegate)
     }
 
-    /// Sends the record to the other owners while the own disk syncs it. Not a tail: for an owner that is behind, the own disk must have the rest.
+    /// Sends the record to the other owners while the local disk syncs it. A journal tail is not sent early, because an
+    /// owner that is behind needs the rest of the journal from the local disk.
     mutating func onStaged(_ reply: StorageReply) {
         guard let index = self.puts.index(of: reply.tag.rawValue), case .updated(let record, _, _, _) = reply.outcome,
             !Siblings.isTail(record)
@@ -131,7 +133,7 @@ extension Node {
         }
     }
 
-    /// The own disk has answered a coordinated write.
+    /// Handles the local disk's reply to a coordinated write.
     mutating func onLocalWrite(_ tag: UInt64, _ outcome: StorageOutcome) {
         guard let index = self.puts.index(of: tag) else { return }
         switch outcome {
@@ -149,7 +151,7 @@ extension Node {
             if self.puts[index].replicas.lists != nil { self.visit(.writeToBothOwnDisk) }
             if self.puts[index].machine.isAnswered {
                 self.noteSilent(self.puts[index], -1)
-                // The client gave up on a slow disk, and yet the write stands: it gets the same care as any other.
+                // The client timed out on a slow disk, but the write was stored, so it is replicated like any other.
                 self.writes.answeredBytes += record.readableBytes
                 self.puts[index].deadline = self.now.instant.advanced(by: self.options.lateWriteTimeout)
             }
@@ -173,7 +175,7 @@ extension Node {
         }
     }
 
-    /// Sends the record to whoever is asked for `place`.
+    /// Sends the record to the owner or fallback at `place`.
     private mutating func sendRecord(_ index: Int, _ place: Int) {
         guard let stored = self.puts[index].stored else { return }
         let tag = self.puts.tag(index)
@@ -196,8 +198,8 @@ extension Node {
         self.send(owner, .replicate(tag: tag, name: name, record: record, need: need, role: role))
     }
 
-    /// Whoever was asked for `place` will not acknowledge: another node stands in if there is one, and otherwise this node keeps
-    /// a hint, which does not count for W but lets the owner catch up when it is back.
+    /// Handles a replica that will not acknowledge the write. A fallback is asked if one is available. Otherwise this
+    /// node stores a hint, which does not count toward W but lets the owner catch up when it returns.
     private mutating func onPlaceFailed(_ index: Int, _ place: Int) {
         guard self.puts[index].machine.waiting.contains(place) else { return }
         if self.askFallback(index, place) { return }
@@ -206,9 +208,9 @@ extension Node {
         self.conclude(index, verdict)
     }
 
-    /// Lets another node stand in at `place`; false where none may.
+    /// Sends the write to a fallback for `place`. Returns false if fallbacks are not allowed or none is available.
     private mutating func askFallback(_ index: Int, _ place: Int) -> Bool {
-        // Each place may have one that refuses as well; without an end, nodes that are all overloaded would be asked for ever.
+        // Fallbacks can refuse too. Without a limit, overloaded nodes would be asked forever.
         guard !self.puts[index].machine.isAnswered, self.puts[index].isSloppy,
             self.puts[index].fallbacks < self.quorums.replicasMost,
             let fallback = self.fallback(besides: self.puts[index].replicas, for: self.puts[index].name.token)
@@ -222,12 +224,13 @@ extension Node {
         return true
     }
 
-    /// Others stand in for replicas that have said nothing for so long, which is more than from one probe to the next.
+    /// How long a replica may be silent before a fallback replaces it. This exceeds the interval between probes.
     private static let fallbackDelay = TimeSpan.milliseconds(750)
-    /// So long may they say nothing in their turn.
+    /// How long replicas may be silent after fallbacks have been asked.
     private static let fallbackTimeout = TimeSpan.milliseconds(500)
 
-    /// Goes past silent replicas without which W cannot be reached. Where that does not help the client is told so, and the write goes on.
+    /// Replaces silent replicas with fallbacks if W cannot be reached without them. If that does not help, the client
+    /// is told that the outcome is unknown, and the write continues.
     private mutating func passByQuietReplicas(_ index: Int) {
         let now = self.now.instant
         let machine = self.puts[index].machine
@@ -250,7 +253,7 @@ extension Node {
         self.endIfComplete(index)
     }
 
-    /// Keeps what the owner at `place` missed.
+    /// Stores a hint for the owner at `place`, which missed the write.
     private mutating func leaveHint(_ index: Int, _ place: Int) {
         guard let stored = self.puts[index].stored else { return }
         let owner = self.puts[index].replicas.owners.node(at: place)
@@ -280,7 +283,7 @@ extension Node {
             failure = .overloaded
         case .tooManySiblings(let limit), .recordTooLarge(let limit): failure = .tooLarge(limit: UInt64(limit))
         case .corrupt, .dotCovered, .malformed:
-            // This disk cannot vouch for the key's history, so another owner coordinates.
+            // The local record does not reliably show the key's history, so another owner coordinates the write.
             if refusal == .corrupt { self.beginHeal(operation.name) }
             if operation.target.mayForward, operation.followers.isEmpty,
                 operation.replicas.owners.contains(where: { $0 != self.me && self.isReachable($0) })
@@ -296,14 +299,14 @@ extension Node {
         }
     }
 
-    /// Another replica has answered a coordinated write.
+    /// Handles another replica's reply to a coordinated write.
     mutating func onReplicated(from node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome) {
         guard let index = self.puts.index(of: tag), let place = self.puts[index].replicas.place(of: node) else {
             if let lock = self.locks.index(of: tag) { return self.onConfirmed(lock, by: node, outcome) }
             return self.handoff.onDelivered(to: node, tag, outcome, &self)
         }
         guard self.puts[index].stored != nil else {
-            // Nothing counts before the own disk. An owner that has refused is asked again then.
+            // Acknowledgments count only after the local write. An owner that refused is asked again at that point.
             self.puts[index].early.sent.remove(place)
             if outcome == .durable { self.puts[index].early.acked.insert(place) }
             return
@@ -321,8 +324,8 @@ extension Node {
         self.endIfComplete(index)
     }
 
-    /// Answers the client once a verdict is there. The operation goes on until every replica has answered or is given up, so
-    /// that whatever an owner misses leaves a hint.
+    /// Answers the client once there is a verdict. The operation continues until every replica has answered or timed
+    /// out, so that each owner that misses the write gets a hint.
     private mutating func conclude(_ index: Int, _ verdict: PutMachine.Verdict) {
         if case .pending = verdict { return }
         self.endUnqueuedSet(index, mayOvertake: true)
@@ -369,19 +372,20 @@ extension Node {
         self.answer(self.puts[index].target, response)
         for target in self.puts[index].followers { self.answer(target, response) }
         let isDone = if case .stored = response { true } else { false }
-        // Asked first, since the operation is copied to be told of.
+        // Check first, because passing the operation to `noteSlow` copies it.
         if self.isSlow(since: self.puts[index].started) {
             self.noteSlow(self.puts[index], isDone: isDone)
         }
     }
 
-    /// A put whose client has its answer begins or ends to wait for the own disk. Its value stays here, and counts.
+    /// Adds (1) or removes (-1) an answered put that still waits for the local disk. Its value stays in memory, so it
+    /// counts toward the memory limit.
     private mutating func noteSilent(_ operation: PutOperation, _ change: Int) {
         self.writes.silent += change
         self.writes.silentBytes += change * operation.request.valueBytes
     }
 
-    /// Ends a write that was answered when nobody is waited for any more, or when too many such writes are kept.
+    /// Ends an answered write when no replica is outstanding, or when too many answered writes are in memory.
     private mutating func endIfComplete(_ index: Int) {
         guard self.puts[index].machine.isAnswered else { return }
         let isComplete = self.puts[index].machine.waiting.isEmpty
@@ -399,7 +403,7 @@ extension Node {
         _ = self.puts.remove(index)
     }
 
-    /// Ends what is past its deadline, sends late records once more, and goes past silent replicas.
+    /// Ends puts that are past their deadline, resends unacknowledged records once, and bypasses silent replicas.
     mutating func expirePuts() {
         let now = self.now
         self.found.removeAll(keepingCapacity: true)
@@ -412,7 +416,7 @@ extension Node {
                 if self.puts[index].stored != nil {
                     self.end(index)
                 } else {
-                    // What the own disk makes of it must be known before the write can be forgotten.
+                    // The operation must remain until the local disk has reported its result.
                     self.puts[index].deadline = .distantFuture
                     self.puts[index].resendAt = .distantFuture
                 }
@@ -427,7 +431,7 @@ extension Node {
         }
     }
 
-    /// `node` can no longer be reached: nothing is awaited from it.
+    /// Stops waiting for acknowledgments from `node`, which has become unreachable.
     mutating func failPuts(at node: NodeID) {
         self.found.removeAll(keepingCapacity: true)
         self.puts.indices(into: &self.found) { operation in

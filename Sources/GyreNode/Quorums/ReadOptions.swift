@@ -4,18 +4,18 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// How much of an object a reader wants, and so how much its replicas are asked for. Pure value.
+/// Describes how much of an object a reader needs, which determines what its replicas are asked for.
 struct ReadOptions {
     let headOnly: Bool
-    /// Whether the reader takes a journal as it is.
+    /// Whether the reader accepts a journal without conversion.
     let knowsJournals: Bool
     /// Whether the reader expects a large journal, and wants all of it.
     let isLoad: Bool
-    /// Replicas leave out what a journal has before this mark; nil for nothing.
+    /// Replicas omit the journal entries before this mark. If it is nil, they omit nothing.
     var after: JournalMark?
     /// Whether the reader only wants to know if the key has a value, and will not write it.
     let checksExistence: Bool
-    /// Whether replicas need not read plain values. It holds only for a get without a lock, and only while they agree.
+    /// Whether replicas may omit plain values. This applies only to a get without a lock, and only while they agree.
     var skipsValues = false
     /// See `GetRequest.isRaw`. The tail of a journal need not reach back to `after`.
     var isRaw = false
@@ -33,7 +33,7 @@ struct ReadOptions {
 
     var depth: ReadDepth { self.skipsValues ? .head : self.after.map { .tail(after: $0) } ?? .record }
 
-    /// The question to a replica for its record, or for no more than the digest.
+    /// The message that asks a replica for its record if `whole` is true, and otherwise for its digest.
     func fetch(_ tag: UInt64, _ name: ObjectName, whole: Bool) -> PeerMessage {
         if self.skipsValues, !whole { return .fetchTail(tag: tag, name: name, after: .head) }
         guard whole, let mark = self.after else { return .fetch(tag: tag, name: name, whole: whole) }
@@ -49,13 +49,13 @@ struct ReadOptions {
         return version.bytesMissing != 0 && version.mayHaveNumbers
     }
 
-    /// Whether a client may be answered with what the replicas have said. The tail of a large journal always suffices:
-    /// a reader that cannot continue with it asks for the whole journal separately, without a lock.
+    /// Whether the replicas' merged record is enough to answer the client. The tail of a large journal always suffices:
+    /// a reader that cannot use it requests the whole journal separately, without a lock.
     func suffices(_ record: ByteBuffer) -> Bool {
         self.after != nil && Siblings.largeJournal(in: record) != nil || self.isMet(by: record)
     }
 
-    /// Whether what the replicas have said, merged, is enough. Otherwise they have to be asked for all.
+    /// Whether the replicas' merged record contains everything requested. If not, the whole record must be read.
     func isMet(by record: ByteBuffer) -> Bool {
         guard let mark = self.after, (try? Siblings.peek(record))?.hasJournal ?? false,
             let siblings = try? Siblings(encoded: record), siblings.hasTail

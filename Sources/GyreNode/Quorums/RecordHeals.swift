@@ -14,15 +14,15 @@ struct HealOperation {
     var merged: Siblings
 }
 
-/// Healing a record that fails its checksum: all other owners are read, and what they agree on takes its place.
+/// Heals a record that fails its checksum, by replacing it with the merged records of all other owners.
 ///
-/// All of them, because the record that was lost may have held dots that only one other node has seen; a partial
-/// replacement would let this node claim, in later contexts, dots it does not hold.
+/// All owners are needed because the lost record may have contained dots that only one other node has seen. After a
+/// partial replacement, this node's later contexts could cover dots that it does not store.
 extension Node {
-    /// Starts to fetch the record of `name` from every other owner, unless that is under way or cannot succeed now.
+    /// Starts fetching the record of `name` from every other owner, unless a heal is in progress or cannot succeed now.
     mutating func beginHeal(_ name: ObjectName) {
         self.counters.corruptRecords += 1
-        // While the ring changes, a node that gains the partition heals from the owners of both rings: they alone hold all of it.
+        // During a ring change, only the owners of both rings together have all the data, so all of them are read.
         let owners = self.allOwners(of: name.token)[...]
         var underWay: [Int] = []
         self.heals.indices(into: &underWay) { $0.name == name }
@@ -33,7 +33,7 @@ extension Node {
         self.event(.corruptRecord(name.token))
         var waiting = SlotSet(first: owners.count)
         waiting.remove(localIndex)
-        // A corrupt record does not tell its size.
+        // The size of a corrupt record is unknown, so allow time for a large one.
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
         let tag = self.heals.insert(
             HealOperation(
@@ -44,7 +44,7 @@ extension Node {
         }
     }
 
-    /// Another owner has sent its record for a heal.
+    /// Handles another owner's reply to a heal.
     mutating func onHealFetched(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.heals.index(of: tag), let slot = self.heals[index].owners.slot(of: node),
             self.heals[index].waiting.contains(slot)
@@ -65,7 +65,7 @@ extension Node {
         self.heals[index].waiting.remove(slot)
         guard self.heals[index].waiting.isEmpty else { return }
         let heal = self.heals.remove(index)
-        // Where no other owner has anything, nothing is known to put in its place: the record stays set aside.
+        // If no other owner has a record, there is no replacement, and the corrupt record remains set aside.
         guard !heal.merged.isEmpty else { return }
         let record = heal.merged.encoded
         self.adoptFormat(of: record)

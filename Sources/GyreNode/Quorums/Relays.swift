@@ -2,7 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 
-/// Questions that one certain member has to answer.
+/// Requests that a specific member must answer.
 extension Node {
     /// Asks `node` on behalf of a client.
     mutating func relay(_ request: AdminRequest, to node: NodeID, _ target: ReplyTarget, timeout: TimeSpan) {
@@ -19,7 +19,7 @@ extension Node {
         self.pass(.admin(.relay(node, request)), to: node, target, timeout: timeout)
     }
 
-    /// Hands `node` a request that does no more when it is asked twice, and passes its answer on.
+    /// Forwards an idempotent request to `node`, and passes the response to `target`.
     mutating func pass(_ request: ClientRequest, to node: NodeID, _ target: ReplyTarget, timeout: TimeSpan) {
         let span = min(max(timeout, .milliseconds(1)), self.options.timeoutMost)
         let deadline = self.now.instant.advanced(by: span)

@@ -1,25 +1,25 @@
 import GyreBase
 import GyreRing
 
-/// Whom one operation asks: the owners of a key in order of preference, and for each that cannot be reached the node that
-/// stands in for it, if there is one (sloppy quorum, Dynamo §4.6).
+/// The nodes that one operation uses: the owners of a key in order of preference, with a fallback for each unreachable
+/// owner if one is available (sloppy quorum, Dynamo §4.6).
 ///
-/// A place is 0 to N − 1, the position of an owner; a fallback takes the place of its owner. While the ring changes, a write asks
-/// the owners of both rings: those that reads go to have the first places. Pure value.
+/// A slot, also called a place, is the position of an owner, from 0 to N − 1. A fallback takes the slot of its owner.
+/// During a ring change, a write uses the owners in both rings, and those in the read ring come first.
 struct ReplicaSet {
     /// The owners, in order of preference.
     let owners: ArraySlice<NodeID>
-    /// By place: the node that stands in. Empty while no place has one, as a rule, so that a set is small to move.
+    /// The fallback for each slot. The array is empty in the usual case of no fallbacks, so the set is cheap to move.
     private var fallbacks: [NodeID] = []
-    /// Places that have a fallback.
+    /// The slots that have a fallback.
     private(set) var replaced = SlotSet()
-    /// While the ring changes: the places of the owners that reads go to, and those of the other owners.
+    /// During a ring change, the slots of the owners in the read ring and in the other ring.
     private(set) var lists: (SlotSet, SlotSet)?
 
-    /// Only owners.
+    /// Creates a set without fallbacks.
     init(owners: ArraySlice<NodeID>) { self.owners = owners }
 
-    /// The owners that reads go to and, behind them, those that are owners in the other ring only.
+    /// Creates a set of the owners in the read ring, followed by the nodes that are owners only in the other ring.
     init(owners: ArraySlice<NodeID>, andAlso others: ArraySlice<NodeID>) {
         let newcomers = others.filter { !owners.contains($0) }
         guard !newcomers.isEmpty || others.count != owners.count else {
@@ -33,7 +33,7 @@ struct ReplicaSet {
         self.lists = (SlotSet(first: owners.count), second)
     }
 
-    /// Owners and fallbacks as the ring names them.
+    /// Creates a set with the fallbacks of the ring's preference list.
     init(owners: ArraySlice<NodeID>, _ list: PreferenceList) {
         self.owners = owners
         for slot in list.slots {
@@ -42,41 +42,40 @@ struct ReplicaSet {
         }
     }
 
-    /// Places whose owner reads go to.
+    /// The slots of the owners in the read ring.
     var readPlaces: SlotSet { self.lists?.0 ?? self.all }
-    /// How many of `places` there are in the list of owners that has fewest.
+    /// Counts `places` among the owners of each ring, and returns the smaller count.
     func count(_ places: SlotSet) -> Int {
         guard let lists = self.lists else { return places.count }
         return min(places.intersection(lists.0).count, places.intersection(lists.1).count)
     }
-    /// All places.
     var all: SlotSet { SlotSet(first: self.owners.count) }
-    /// Places whose own owner is asked.
+    /// The slots that their owner serves, rather than a fallback.
     var primaries: SlotSet { self.all.subtracting(self.replaced) }
 
-    /// Lets `node` stand in for the owner at `place`.
+    /// Makes `node` the fallback for the owner at `place`.
     mutating func replace(_ place: Int, by node: NodeID) {
         if self.fallbacks.isEmpty { self.fallbacks = Array(self.owners) }
         self.fallbacks[place] = node
         self.replaced.insert(place)
     }
 
-    /// The place of an owner or of a fallback. An owner that answers late still speaks for its place.
+    /// The slot of an owner or a fallback. A late answer from a replaced owner still counts for its slot.
     func place(of node: NodeID) -> Int? {
         if let place = self.owners.slot(of: node) { return place }
         for place in self.replaced where self.fallbacks[place] == node { return place }
         return nil
     }
 
-    /// The places whose node can be reached.
+    /// The slots whose nodes are reachable.
     func reachablePlaces(_ isReachable: (NodeID) -> Bool) -> SlotSet {
         var places = SlotSet()
         for place in self.all where isReachable(self.node(at: place)) { places.insert(place) }
         return places
     }
 
-    /// Whether those at `places` share one with any other such set, and at least `overlap` less one owners are not among them, so that
-    /// they have met every acknowledged write: in both rings while the ring changes.
+    /// Whether `places` contains a majority of the owners and at least `overlap` of them. Such a set intersects every
+    /// other such set and every acknowledged write. During a ring change, this must be true in both rings.
     func suffices(_ places: SlotSet, overlap: Needed) -> Bool {
         func suffices(in list: SlotSet, _ overlap: Int) -> Bool {
             places.intersection(list).count >= max(list.count / 2 + 1, min(overlap, list.count))
@@ -85,12 +84,12 @@ struct ReplicaSet {
             ?? suffices(in: self.all, overlap.most)
     }
 
-    /// Who is asked for a place.
+    /// The node that serves `place`: its fallback if it has one, and otherwise its owner.
     func node(at place: Int) -> NodeID {
         self.replaced.contains(place) ? self.fallbacks[place] : self.owners.node(at: place)
     }
 
-    /// The owner of a place that has a fallback, which is whom its hint is for.
+    /// The owner that a hint at `place` is for, or nil if the slot has no fallback.
     func target(at place: Int) -> NodeID? {
         self.replaced.contains(place) ? self.owners.node(at: place) : nil
     }

@@ -6,14 +6,14 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Work for other coordinators: merging their records and reading for them.
+/// The replica's side of puts and gets: merges and reads records for other coordinators.
 extension Node {
-    /// Merges a record another node coordinated or repaired. Tag 0 wants no answer.
+    /// Merges a record from another node's write or repair. If the tag is 0, no reply is sent.
     mutating func onReplicate(
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer, need: DiskNeed = .addition,
         role: RecordRole = .copy
     ) {
-        // The successor of a lost disk may have been filled without this ballot.
+        // The sender has been replaced, and its successor may have been rebuilt without this ballot.
         let isReplaced = self.ringChange.whoActs(for: node) != node && Siblings.hasBallots(record)
         if isReplaced || role != .copy && self.clusterID == nil {
             if tag != 0 { self.send(node, .replicated(tag: tag, .overloaded)) }
@@ -27,14 +27,14 @@ extension Node {
         if tag != 0 { self.send(node, .replicated(tag: tag, .overloaded)) }
     }
 
-    /// Reads for another node.
+    /// Reads a record or its digest for another node.
     mutating func onFetch(from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ depth: ReadDepth) {
         guard self.inFlight < self.options.inFlightMax, !self.isStalled else {
             self.counters.overloaded += 1
             return self.send(node, .fetched(tag: tag, .overloaded))
         }
         if self.isRebuilding(name.token) || self.isForeign(name.token) {
-            // Only a question that was very long on its way can ask here: whoever asks an owner of before has not moved.
+            // This node no longer owns the key. The request was long delayed, or its sender has an outdated ring.
             if self.isForeign(name.token) { self.tellRing(to: node, wantsRest: true) }
             return self.send(node, .fetched(tag: tag, .overloaded))
         }
@@ -43,7 +43,7 @@ extension Node {
         self.store(.read(work, name, depth))
     }
 
-    /// The disk has merged a record for its coordinator, or refused to.
+    /// Handles the disk's reply to the merge of a coordinator's record.
     mutating func onReplicaMerged(
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, bytes: Int, _ outcome: StorageOutcome
     ) {

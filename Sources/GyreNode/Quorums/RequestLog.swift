@@ -1,18 +1,18 @@
 import GyreBase
 import GyreMessages
 
-/// Writes this coordinator has seen, so that a client's retry is answered and not done again (invariant 11).
+/// The recent writes of this coordinator, kept so that a retry is answered without being applied again.
 ///
-/// Bounded by age, and by count but for what ended just now: other nodes ask again within that time. A retry that comes later is a new
-/// write. A value inside the node.
+/// The log is limited by age and by count. Entries younger than `ageLeast` are exempt from the count limit, because
+/// other nodes resend writes within that time. A retry that arrives after its entry was dropped is a new write.
 struct RequestLog {
-    /// What is known of one write.
+    /// The state of one write.
     enum Entry {
-        /// Still under way, under this tag.
+        /// The write is in flight under this tag.
         case running(tag: UInt64)
         /// Another owner is coordinating it for this node.
         case delegated
-        /// Over, with this answer.
+        /// The write has ended with this response.
         case finished(ClientResponse)
     }
 
@@ -20,10 +20,10 @@ struct RequestLog {
     private let age: TimeSpan
     private let ageLeast: TimeSpan
     private var entries: [RequestID: Entry] = [:]
-    /// Finished requests in the order they ended: a ring buffer of `entriesMax` places.
+    /// The finished requests in the order in which they ended. Those before the index `oldest` have been dropped.
     private var finished: [(id: RequestID, at: Instant)] = []
     private var oldest = 0
-    /// A client that sends nothing twice, so that nothing of it is kept.
+    /// A client that never repeats a request, so its writes are not logged.
     var exempt: UInt64?
 
     init(entriesMax: Int, age: TimeSpan, ageLeast: TimeSpan) {
@@ -32,15 +32,15 @@ struct RequestLog {
         self.ageLeast = ageLeast
     }
 
-    /// What is known of `id`, unless it ended too long ago.
+    /// The state of the write `id`, or nil if it is unknown or ended too long ago.
     subscript(_ id: RequestID) -> Entry? { id.client == self.exempt ? nil : self.entries[id] }
 
-    /// `id` has begun under `tag`.
+    /// Records that the write `id` has begun under `tag`.
     mutating func begin(_ id: RequestID, tag: UInt64) {
         if id.client != self.exempt { self.entries[id] = .running(tag: tag) }
     }
 
-    /// `id` was sent to another owner.
+    /// Records that the write `id` was delegated to another owner.
     mutating func delegate(_ id: RequestID) {
         if id.client != self.exempt { self.entries[id] = .delegated }
     }
@@ -52,10 +52,10 @@ struct RequestLog {
         self.finish(id, response, at: now)
     }
 
-    /// `id` had no effect; a retry may try again.
+    /// Removes a write that had no effect, so that a retry executes it again.
     mutating func forget(_ id: RequestID) { self.entries[id] = nil }
 
-    /// `id` ended with `response`; when all places are taken, those that ended more than `ageLeast` ago give up theirs.
+    /// Records the response to the write `id`. If the log is full, entries older than `ageLeast` are dropped.
     mutating func finish(_ id: RequestID, _ response: ClientResponse, at now: Instant) {
         guard id.client != self.exempt else { return }
         self.entries[id] = .finished(response)
@@ -68,7 +68,7 @@ struct RequestLog {
         self.compact()
     }
 
-    /// Drops what ended more than `age` ago.
+    /// Drops the writes that ended more than `age` ago.
     mutating func expire(at now: Instant) {
         while self.oldest < self.finished.count, now.since(self.finished[self.oldest].at) > self.age {
             self.dropOldest()

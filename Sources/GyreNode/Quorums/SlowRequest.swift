@@ -2,45 +2,43 @@ package import GyreBase
 import GyreMessages
 package import NIOCore
 
-/// A coordinated request that took longer than `NodeOptions.slowThreshold`, with the arithmetic and where its time went. Pure value.
+/// Describes a request that took longer than `NodeOptions.slowThreshold`, including its quorum and its timings.
 package struct SlowRequest: Hashable, Sendable {
-    /// What was asked for.
     package enum Operation: String, Hashable, Sendable {
         case put, get, delete
     }
 
-    /// What was asked for.
     package var operation: Operation
-    /// The bucket.
     package var bucket: ByteBuffer
-    /// The token of the key; the key itself may be private.
+    /// The token of the key. The key itself is omitted because it may be confidential.
     package var token: Token
     /// R or W.
     package var needed: Int
-    /// How many had answered, or had it on disk, when the client was answered.
+    /// The number of replicas that had answered the read or stored the write when the client was answered.
     package var got: Int
-    /// Whether that was enough.
+    /// Whether the request succeeded.
     package var isDone: Bool
-    /// Whom it was about, in preference order, fallbacks in the places of those they stood in for.
+    /// The replicas in order of preference, with each fallback in the slot of the owner that it replaced.
     package var asked: [NodeID]
-    /// From the start until the own disk had answered; nil when it had not.
+    /// The time until the local disk answered, or nil if it had not answered.
     package var localDisk: TimeSpan?
-    /// From the start until the client was answered.
+    /// The time until the client was answered.
     package var total: TimeSpan
     /// Whether a further replica was asked because one was slow.
     package var wasHedged: Bool
-    /// The owner that this node handed it to; `asked` is that one alone then, and `got` is 0 unless it was done.
+    /// The owner to which the request was forwarded. If set, `asked` contains only this owner, and `got` is 0 unless
+    /// the request succeeded.
     package var handedTo: NodeID?
 }
 
 extension Node {
-    /// Whether what began at `started` has taken long.
+    /// Whether a request that began at `started` has reached the slow threshold.
     func isSlow(since started: Instant) -> Bool {
         guard let threshold = self.options.slowThreshold else { return false }
         return self.now.instant.since(started) >= threshold
     }
 
-    /// Tells of a write that took long.
+    /// Reports the write if it was slow.
     mutating func noteSlow(_ put: PutOperation, isDone: Bool) {
         guard let threshold = self.options.slowThreshold else { return }
         let total = self.now.instant.since(put.started)
@@ -53,7 +51,7 @@ extension Node {
         self.event(.slow(slow))
     }
 
-    /// Tells of a read that took long.
+    /// Reports the read if it was slow.
     mutating func noteSlow(_ get: GetOperation, isDone: Bool) {
         guard let threshold = self.options.slowThreshold else { return }
         let total = self.now.instant.since(get.started)
@@ -65,7 +63,7 @@ extension Node {
         self.event(.slow(slow))
     }
 
-    /// Tells of a request that was handed to an owner and took long.
+    /// Reports the forwarded request if it was slow.
     mutating func noteSlow(_ forward: ForwardOperation, isDone: Bool) {
         guard let threshold = self.options.slowThreshold, let name = forward.request.name else { return }
         let total = self.now.instant.since(forward.started)

@@ -3,7 +3,7 @@ import GyreMessages
 
 /// The requests that wait until a node that has just started is connected to enough of its peers.
 struct StartupQueue {
-    /// How long ago the node started.
+    /// The phase of startup, which depends on the time since the node started.
     enum Phase {
         /// Running peers may not be connected yet, so even a request that fallbacks could serve waits for its owners.
         case connecting
@@ -16,7 +16,7 @@ struct StartupQueue {
         let request: ClientRequest
         let target: ReplyTarget
         let trace: TraceContext?
-        /// When it stops waiting, so that some of its timeout remains for the attempt.
+        /// When the request stops waiting. This leaves part of its timeout for the attempt itself.
         let releaseAt: Instant
         let deadline: Instant
     }
