@@ -6,8 +6,8 @@ import NIOCore
 
 /// All decisions about the cluster's format (docs/operating/upgrade.md).
 ///
-/// A node *adopts* a format by recording it in its data directory. Older programs can then no longer open the directory,
-/// and the node refuses them as peers.
+/// A node *adopts* a format by recording it in its data directory. Older programs can then no longer open the
+/// directory, and the node refuses them as peers.
 extension Node {
     // MARK: - Queries
 
@@ -43,7 +43,7 @@ extension Node {
             || self.regions.remotes.allSatisfy { $0.note.nodes.map(\.format).min() ?? 0 >= format.rawValue }
     }
 
-    /// Whether this node has adopted `format`, or will do so as soon as it has met all owners.
+    /// Whether this node has adopted `format`, or will do so as soon as it has the member records of all owners.
     func expectsToAdopt(_ format: FormatVersion) -> Bool {
         self.hasAdopted(format) || self.membership.mayLeadAdoption(of: format)
     }
@@ -58,14 +58,15 @@ extension Node {
             || self.regionsRead(format) && self.allMembersRead(format) && self.formatHolder == nil
     }
 
-    /// The refusal of a change that needs `format`, if an operator's hold prevents its adoption.
+    /// Returns the error message for a change that needs `format`, if an operator's `hold-format` prevents its
+    /// adoption.
     func objectionOfHold(to format: FormatVersion) -> String? {
         guard !self.hasAdopted(format), let holder = self.formatHolder else { return nil }
         return "this change needs a newer data format, but \(holder.name) holds the current one; "
             + "run 'gyre settings set hold-format=off' to finish the upgrade"
     }
 
-    /// Whether this node has the record of every owner. One that it has not met may run an older program.
+    /// Whether this node has the member record of every owner. An unknown owner may run an older version.
     var knowsAllOwners: Bool {
         self.isFormed && self.ring.members.allSatisfy { self.membership.record(of: $0.node) != nil }
     }
@@ -88,7 +89,7 @@ extension Node {
         if !self.hasAdopted(.largeValues) { self.adopt(Siblings.requiredFormat(of: record)) }
     }
 
-    /// Adopts a format for its first use, if the cluster allows it. Returns true once all members have followed.
+    /// Adopts a format for its first use, if the cluster allows it. Returns true once all members have adopted it.
     @discardableResult
     mutating func tryToAdopt(_ format: FormatVersion) -> Bool {
         if !self.hasAdopted(format), self.mayLeadAdoption(of: format) { self.adopt(format) }

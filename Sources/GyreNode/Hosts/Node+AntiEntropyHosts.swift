@@ -65,7 +65,7 @@ extension Node {
         self.repairs.mustRebuild && self.repairs.isRebuilding(self.trees.shape.partition(of: token))
     }
 
-    /// A client wants to know what this node holds.
+    /// Answers a client's read-only anti-entropy request about this node's replica of a partition.
     mutating func onCompare(_ partition: Int, _ question: ExchangeQuestion, _ target: ReplyTarget) {
         let shape = self.trees.shape
         guard partition < shape.partitionCount else {
@@ -75,7 +75,7 @@ extension Node {
                     .badRequest(
                         "partition \(partition) does not exist; the cluster has \(shape.partitionCount) partitions")))
         }
-        // What a node without its old disk lacks is no sign that it is not there.
+        // A key that is missing from a rebuilding replica may still exist in the cluster.
         guard !self.isNoMember, !self.isRebuilding(shape.tokens(of: partition).lowerBound) else {
             return self.answer(target, .failed(.notMember))
         }

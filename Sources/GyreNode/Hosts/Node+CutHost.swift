@@ -37,7 +37,7 @@ extension Node {
     mutating func finishCutWork() {
         for reply in self.cuts.finishWork(&self) {
             self.onStorage(reply)
-            // Each reply would have been a step of its own.
+            // Without the cut, each reply would have been a separate step.
             self.finishStep()
         }
     }

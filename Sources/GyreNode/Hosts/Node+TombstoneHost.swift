@@ -16,14 +16,14 @@ extension Node: TombstoneHost {
         (self.membership.members.filter { $0.state != .removed }.map(\.node) + self.remoteNodes).sorted()
     }
 
-    /// Members without which there can be no round: they cannot be reached, or run a program that knows of none.
+    /// The number of members that block a tombstone round, because they are unreachable or too old to support it.
     var collectorsMissing: Int {
         self.membership.members.count {
             $0.state != .removed && (!self.isReachable($0.node) || $0.format < .tombstoneGC)
         } + self.regions.remotes.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
     }
 
-    /// Who belongs to the cluster and who owns what, in one number. Who is banned counts, because nobody listens to it.
+    /// A hash of the members and the ring state. It includes the banned nodes, because their messages are ignored.
     var regionView: UInt64 {
         self.membership.members.reduce(self.ringChange.state.hash) { hash, record in
             StableHash.xxh3(record.node.rawValue, seed: hash &+ (record.state == .removed ? 1 : 0))
@@ -35,7 +35,7 @@ extension Node: TombstoneHost {
         return self.regions.remotes.reduce(self.regionView &+ self.regions.table.hash) { $0 &+ ($1.view?.hash ?? 0) }
     }
 
-    /// Whether the owners of all regions are known, and no other region listens to a member that was removed here.
+    /// Whether the owners of all regions are known, and no other region still accepts a member that was removed here.
     private var areRegionsSettled: Bool {
         self.regions.table == self.regions.staged && self.regions.remotes.allSatisfy { $0.ring != nil }
             && self.regions.own.map { self.ringChange.banned.allSatisfy($0.banned.contains) } ?? true
@@ -55,7 +55,7 @@ extension Node: TombstoneHost {
         let name = entry.name
         let isDropped = siblings.isDroppable
         guard isDropped || self.mergesByRules(in: name.bucket) else {
-            // Its bucket shows siblings again.
+            // The bucket has been switched back to showing siblings, so they must not be joined.
             if self.hasAdopted(.merging), entry.hasExpiry {
                 self.expiry.requestsInFlight += 1
                 let moment = self.believesExpiries(of: siblings) ? self.collectedBefore(self.now) : .ended
@@ -64,13 +64,13 @@ extension Node: TombstoneHost {
             }
             return nil
         }
-        // A joining write aborts a `WATCH`, so mere hidden numbers wait longer.
+        // A write that joins siblings aborts a `WATCH`, so a key with only hidden numbers to remove waits longer.
         let hasOnlyHidden = !isDropped && siblings.versions.count == 1
         guard siblings.hasRested(at: hasOnlyHidden ? self.collectedBefore(self.now) : self.now.wall),
             self.believesExpiries(of: siblings)
         else { return nil }
         if isDropped { self.noteRemovable(siblings) }
-        // Who watches a missing key knows its context, and no more.
+        // A client that watches a missing key knows only its context, so the mark is a digest of the context.
         let mark =
             isDropped ? RecordDigest(of: Siblings(context: siblings.context, sorted: []).encoded, name: name) : digest
         return RoundEntry(
@@ -79,7 +79,7 @@ extension Node: TombstoneHost {
     }
 
     mutating func tryToJoinSiblings(of entry: RoundEntry, isLedHere: Bool) -> Bool {
-        // Only one region joins, or the results would be siblings again.
+        // Only one region joins the siblings. Otherwise the results would be siblings again.
         let home = self.buckets.table.properties(of: entry.name.bucket)?.home
         guard home.map({ $0.region == self.regions.name }) ?? isLedHere,
             self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me

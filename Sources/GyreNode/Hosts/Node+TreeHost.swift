@@ -20,12 +20,13 @@ extension Node: TreeHost {
     mutating func noteDamagedStore() { self.disk.isDamaged = true }
 }
 
-/// The trees and the key counts follow the same changes, and share their checkpoints.
+/// The Merkle trees and the key counts are updated by the same changes, and are checkpointed together.
 extension Node {
     /// How many partitions have a complete Merkle tree.
     package var treesBuilt: Int { (0..<self.options.partitionCount).count { self.trees.forest.isReady($0) } }
 
-    /// A write has changed a local record. Changes must be noted in the order in which the store made them.
+    /// Applies a change of a local record to the trees and counts. Changes must be noted in the order in which the
+    /// store made them.
     mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {
         guard let change else { return }
         if self.notices.reportsStored, change.effect != .ballotOnly { self.reportStored(change, of: name) }
@@ -45,7 +46,7 @@ extension Node {
         if !recovered.holdsObjects {
             for partition in 0..<self.options.partitionCount { self.usage.table.set(partition) }
         } else if let document = recovered.usage {
-            // Scans find the counts that the document lacks.
+            // An unreadable document is harmless, because scans recompute the missing counts.
             try? self.usage.table.read(document) { trees.root(of: $0) }
         }
     }

@@ -5,7 +5,7 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// What every mechanism may use of its node. Each mechanism's host protocol adds what only that mechanism needs.
+/// The parts of the node that every mechanism may use. Each mechanism's host protocol adds its specific needs.
 ///
 /// Calls are synchronous, so effects keep their order. A call into the host can reenter the mechanism.
 protocol NodeContext: ~Copyable {

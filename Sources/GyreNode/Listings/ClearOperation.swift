@@ -3,56 +3,59 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// A moment that is being fixed for a client, or a page of keys that is being deleted.
+/// One request of a bucket clear. It either determines the clear's cutoff (`Moment`) or deletes a page of keys.
 struct ClearOperation {
-    /// So many at once; more are refused as overloaded.
+    /// The maximum number of concurrent operations. Further ones are refused as overloaded.
     static let countMax = 64
-    /// Deletes of one page under way at once.
+    /// The maximum number of concurrent deletes for one page.
     static let deletesMax = 128
-    /// The share of the time after which an owner that is silent is left out.
+    /// A silent owner is excluded after the remaining timeout divided by this number.
     static let roundTimeoutDivisor: Int64 = 4
 
-    /// What it does at the time.
+    /// The operation's current phase.
     enum Phase {
-        /// All other nodes are asked what they have written: first of all for the latest date, then to date later.
+        /// Determines the cutoff in two rounds. The first finds the latest timestamp of all nodes, and the second
+        /// advances their clocks past it.
         case fixing(Moment, isDateFixed: Bool)
-        /// Owners are asked for the objects that they hold, until `last` and not longer than `ends`.
+        /// The owners list their objects up to the token `last`. They must answer before `ends`.
         case listing(ClearRequest, last: Token, ends: Instant)
         /// The page had nothing to delete. Key counts are collected until `ends`, to skip what is empty after `next`.
         case counting(ClearRequest, next: ListPosition, ends: Instant)
-        /// Keys are being deleted; what follows them is at `next`.
+        /// The listed keys are being deleted. The next page begins at `next`.
         case deleting(ClearRequest, next: ListPosition?)
     }
 
     let target: ReplyTarget
     let deadline: Instant
     var phase: Phase
-    /// Owners that refused, were silent, or went away.
+    /// Owners that are excluded because they refused, were silent or became unreachable.
     var leftOut: [NodeID] = []
-    /// Who has not answered the listing.
+    /// The owners that have not answered the listing.
     var waiting: [NodeID] = []
-    /// What the others hold.
+    /// The listings received so far.
     var pages: [(entries: [NamedRecord], next: ListPosition?)] = []
-    /// What the key counts say, once they have been requested.
+    /// The partitions known to be empty, once key counts have been requested.
     var emptyPartitions: EmptyPartitions?
-    /// The objects to be deleted, how many of them were begun, and until when that goes on: on a slow disk a page ends before its time is up.
+    /// The objects to delete. `sent` counts the deletes begun so far. None begins after `sendUntil`, so that the page
+    /// ends before its deadline even on a slow disk.
     var victims: [ClearVictim] = []
     var sent = 0
     var sendUntil = Instant.start
-    /// Tells the names of its deletes from those of another life of the node.
+    /// Distinguishes the request IDs of these deletes from those of other incarnations of the node.
     var number: UInt64 = 0
-    /// Answers that have not come, of nodes or about victims.
+    /// The number of outstanding responses, either to requests for the cutoff or to deletes.
     var pending = 0
     var deleted: UInt64 = 0
     /// The first object that could not be deleted, and why.
     var failure: (position: ListPosition, Failure)?
 
-    /// Whether one more delete may be begun.
+    /// Whether another delete may begin now.
     func mayDelete(at now: Instant) -> Bool {
         guard self.sent < self.victims.count, self.failure == nil else { return false }
         var window = Self.deletesMax
         if case .locked = self.victims[self.sent].way {
-            // On busy owners, a full burst of locks can time out together, and every retry of the page would do the same.
+            // On busy owners, a full burst of locks can time out together, and every retry of the page would do the
+            // same.
             let completed = self.sent - self.pending
             window = min(window, Self.deletesMax / 8 + completed / 2)
         }
@@ -63,21 +66,23 @@ struct ClearOperation {
 /// An object that a clear deletes.
 struct ClearVictim {
     enum Way {
-        /// The context covers the versions that go, with all that they had replaced.
+        /// A plain delete, whose context covers the versions to remove and everything that they replaced.
         case delete(VersionVector)
         /// An end mark supersedes the heads that were listed.
         case endMark(after: Siblings)
-        /// A strict key, a counter or a collection is locked and read again, or a client that changes it meanwhile would carry old content on.
+        /// Locks and rereads a strict key, counter or collection. Otherwise a concurrent update could preserve the old
+        /// content.
         case locked(Moment)
     }
 
     let name: ObjectName
     let way: Way
-    /// Whether a reader would still see one of them; else some owners only have not heard of its end.
+    /// Whether a reader would still see a value. If not, the object is already deleted but some owners missed the
+    /// delete.
     let isLiving: Bool
 }
 
-/// An answer to something that a `ClearOperation` has asked for.
+/// The response to a request that a `ClearOperation` made.
 struct ClearAnswer {
     let tag: UInt64
     let place: Int

@@ -5,15 +5,16 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Clearing buckets: everything that had been written by a moment is deleted, and keys that are set or created
-/// meanwhile stay (docs/internals/repair.md#clearing-a-bucket).
+/// Clears a bucket. Everything written before a cutoff (`Moment`) is deleted, and keys that are set or created
+/// afterward are kept (docs/internals/repair.md#clearing-a-bucket).
 ///
-/// Stateless, as listings are: a client gets the moment first, and then asks for page after page, of any node. A page is done by an owner
-/// of its first partition, as many ordinary deletes at the same time.
+/// Like a listing, a clear keeps no state between requests. The client obtains the cutoff and then requests one page at
+/// a time from any node. An owner of the page's first partition processes it as many concurrent ordinary deletes.
 extension Node {
     // MARK: - The moment
 
-    /// Says what was written until now: by the whole cluster to a client, by this node to another one, which knows of `date`.
+    /// Answers a request for a cutoff. A client receives one for the whole cluster. A peer receives this node's own,
+    /// after the local clock has advanced past `date`.
     mutating func tellMoment(after date: HybridTime?, _ target: ReplyTarget, timeout: TimeSpan) {
         if let failure = self.refusalToClear { return self.answer(target, .failed(failure)) }
         if case .peer = target {
@@ -27,13 +28,13 @@ extension Node {
         self.askForMoments(tag)
     }
 
-    /// What this node has written until now; what it writes later is dated later.
+    /// A cutoff that covers this node's writes so far. Its later writes have later timestamps.
     private mutating func localMoment() -> Moment {
         self.transactions.flushedAt = self.now.instant
         return Moment(unissued: self.unissuedDots(), date: self.clocks.cluster.date(at: self.now))
     }
 
-    /// Asks all who can be reached. Whoever cannot takes part by the dates of what it wrote.
+    /// Asks all reachable nodes for their cutoffs. The writes of an unreachable node are judged by their timestamps.
     private mutating func askForMoments(_ tag: UInt64) {
         guard let index = self.clears.index(of: tag), case .fixing(let moment, _) = self.clears[index].phase else {
             return
@@ -55,14 +56,14 @@ extension Node {
         case .moment(let other):
             moment.merge(other, isDateFixed: isDateFixed)
             self.clears[index].phase = .fixing(moment, isDateFixed: isDateFixed)
-        // It went away: it counts among those who cannot be reached.
+        // The node did not provide a cutoff, so it is treated as unreachable.
         case .failed(.unavailable), .failed(.clocksDisagree): break
         case .failed(let failure): return self.endClear(index, .failed(failure))
         default: return self.endClear(index, .failed(.unavailable(needed: 1, got: 0)))
         }
         guard self.clears[index].pending == 0 else { return }
         if isDateFixed { return self.endClear(index, .moment(moment)) }
-        // Everybody has to hear of the latest date before anything later is written, this node first.
+        // Every node, starting with this one, must advance its clock past the cutoff before any later write.
         self.clocks.cluster.observe(moment.date, at: self.now)
         self.clears[index].phase = .fixing(moment, isDateFixed: true)
         self.askForMoments(self.clears.tag(index))
@@ -70,7 +71,7 @@ extension Node {
 
     // MARK: - A page
 
-    /// Deletes a page of keys here, or lets an owner do it.
+    /// Deletes a page of keys, or forwards the request to an owner.
     mutating func startClear(_ request: ClearRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         if let failure = self.refusalToClear ?? Self.refusal(of: request) ?? self.refusal(ofWritesTo: request.bucket) {
             return self.answer(target, .failed(failure))
@@ -78,7 +79,7 @@ extension Node {
         let deadline = self.deadline(after: timeout)
         if case .peer = target {
         } else {
-            // The first owners of partitions are all nodes alike, so that they share the work.
+            // First owners are spread evenly over the nodes, so all nodes share the work.
             let owners = self.ring.owners(of: self.ring.partition(of: request.from.first)).filter {
                 self.isReachable($0)
             }
@@ -95,7 +96,7 @@ extension Node {
     private var refusalToClear: Failure? {
         mutating get {
             if self.isNoMember { return .notMember }
-            // A flush skips keys that seem to have expired, and they would be back when the clock is set right.
+            // A clear skips keys that appear expired, and they would reappear when the clock is corrected.
             if self.isTimeDisputed { return .clocksDisagree }
             guard self.allMembersRead(.tombstoneGC) else {
                 return .badRequest(
@@ -124,7 +125,7 @@ extension Node {
         self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
     }
 
-    /// Asks R owners, this node among them if it is one, what they hold in the next run of the ring.
+    /// Asks R owners to list their objects in the next range of the ring. This node is included if it is an owner.
     private mutating func listToClear(_ request: ClearRequest, _ operation: ClearOperation) {
         var operation = operation
         let needed = self.neededToList(request.bucket)
@@ -140,14 +141,14 @@ extension Node {
         operation.phase = .listing(request, last: last, ends: self.now.instant.advanced(by: roundTimeout))
         operation.waiting = run.nodes
         operation.pages = []
-        // A new tag each time, so that a late answer to an earlier question finds nothing.
+        // Each round has a new tag, so that a late answer to an earlier round is ignored.
         let tag = self.clears.insert(operation)
         let question = ListQuestion(from: request.from, last: last, bucket: request.bucket, prefix: request.prefix)
         for node in run.nodes where node != self.me { self.send(node, .list(tag: tag, question)) }
         if run.nodes.contains(self.me) { self.list(question, for: self.me, tag) }
     }
 
-    /// An owner has said what it holds.
+    /// Handles an owner's listing.
     mutating func onListedToClear(from node: NodeID, _ index: Int, _ answer: ListAnswer) {
         guard case .listing(let request, let last, _) = self.clears[index].phase,
             self.clears[index].waiting.contains(node)
@@ -203,7 +204,7 @@ extension Node {
 
     // MARK: - Deleting
 
-    /// Deletes everything that was listed, as far as all lists go.
+    /// Deletes the listed objects, up to the position that all listings have reached.
     private mutating func deleteListed(_ index: Int, _ request: ClearRequest, last: Token) {
         let bound = self.clears[index].pages.compactMap(\.next).min()
         let victims = self.victims(self.clears[index].pages, before: bound, request.moment)
@@ -220,11 +221,11 @@ extension Node {
         self.sendDeletes(index)
     }
 
-    /// Sends further deletes as long as there is time for them, some at the same time.
+    /// Begins further deletes, as far as the concurrency limit and the remaining time allow.
     private mutating func sendDeletes(_ index: Int) {
         let tag = self.clears.tag(index)
         let left = self.clears[index].deadline.since(self.now.instant)
-        // No other node, and no other life of this one, gives such a name.
+        // This client ID is unique to this operation, node and incarnation.
         let client = StableHash.xxh3(tag, seed: self.me.rawValue ^ self.clears[index].number)
         while self.clears[index].mayDelete(at: self.now.instant) {
             let place = self.clears[index].sent
@@ -248,8 +249,8 @@ extension Node {
         }
     }
 
-    /// What has to be deleted. A value that any owner shows is, even where another one knows that it is gone: that delete may have missed
-    /// its quorum.
+    /// Returns the objects to delete. A value that any owner lists is deleted even if another owner has already deleted
+    /// it, because that delete may have missed its quorum.
     private mutating func victims(
         _ pages: [(entries: [NamedRecord], next: ListPosition?)], before bound: ListPosition?, _ moment: Moment
     ) -> [ClearVictim] {
@@ -265,7 +266,7 @@ extension Node {
             var versions = merged.versions
             start += 1
             while start < entries.count, entries[start].name == first.name {
-                // Owners hold the same as a rule.
+                // The owners usually have identical records, which need no merge.
                 if entries[start].record != first.record {
                     let other = self.siblings(in: entries[start])
                     merged.merge(other)
@@ -288,7 +289,7 @@ extension Node {
                             isLiving: heads.exists))
                     continue
                 }
-                // Only an owner that is behind may still show something old.
+                // A plain delete is needed only if a stale owner still has an old version.
                 if versions.count == merged.versions.count { continue }
             }
             guard versions.contains(where: goes) else { continue }
@@ -325,7 +326,7 @@ extension Node {
             let end = unsent.map { ListPosition(of: $0.name.token) } ?? next
             return self.endClear(index, .cleared(ClearedKeys(deleted: deleted, next: end)))
         }
-        // What failed is not passed over. Whoever asked comes back to it, as long as that leads anywhere.
+        // The next page begins at the failed key, so the client retries it. A page without progress fails.
         let hasComeForward = deleted > 0 || position > request.from
         self.endClear(
             index, hasComeForward ? .cleared(ClearedKeys(deleted: deleted, next: position)) : .failed(failure))
@@ -333,7 +334,7 @@ extension Node {
 
     // MARK: - Answers and the end
 
-    /// Takes in what came of that which clears have asked for in this step.
+    /// Processes the responses that clear operations have received during this step.
     mutating func continueClears() {
         while !self.clearAnswers.isEmpty {
             var answers: [ClearAnswer] = []
@@ -357,7 +358,8 @@ extension Node {
         self.answer(operation.target, response)
     }
 
-    /// Leaves out who is silent, and ends what is past its deadline. Deletes and questions for a moment end by themselves.
+    /// Excludes silent owners and ends operations that are past their deadline. Deletes and requests for a cutoff have
+    /// their own timeouts.
     mutating func expireClears() {
         guard self.clears.count > 0 else { return }
         let now = self.now
@@ -376,7 +378,7 @@ extension Node {
         }
     }
 
-    /// `node` can no longer be reached.
+    /// Repeats the listings that wait for the unreachable `node`, without it.
     mutating func failClears(at node: NodeID) {
         guard self.clears.count > 0 else { return }
         self.found.removeAll(keepingCapacity: true)

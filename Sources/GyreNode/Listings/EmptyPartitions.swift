@@ -1,10 +1,10 @@
 import GyreBase
 import GyreMessages
 
-/// The partitions in which a bucket has no keys, according to the key counts of their owners. Pure value.
+/// The partitions in which a bucket has no keys, according to the key counts of their owners.
 ///
-/// The counts are requested after the listing or clear has begun, so one of any R owners has counted each write that was
-/// acknowledged before. A partition is empty only if R owners say so and no owner reports a key.
+/// The counts are requested after the listing or clear has begun. Any R owners therefore include one that has counted
+/// each previously acknowledged write. A partition is empty only if R owners report so and no owner reports a key.
 struct EmptyPartitions {
     /// The partitions that remain to be listed.
     private let partitions: ClosedRange<Int>
@@ -14,12 +14,12 @@ struct EmptyPartitions {
     private let needed: Int
     /// The nodes that were asked and have not answered.
     private var waiting: [NodeID]
-    /// By partition: how many owners have reported that it is empty.
+    /// For each partition, the number of owners that have reported it empty.
     private var emptyReports: [UInt8]
-    /// By partition: whether it must be listed whatever other owners report.
+    /// For each partition, whether it must be listed regardless of further reports.
     private var isOccupied: [Bool]
 
-    /// Nothing is known yet. The ring and R are those of the local counts, `own`.
+    /// Starts with the local counts, `own`, which also determine the ring and R.
     init(partitions: ClosedRange<Int>, own: KeyCounts, asked: [NodeID]) {
         self.partitions = partitions
         self.partitionCount = own.counts.count
@@ -36,7 +36,7 @@ struct EmptyPartitions {
         self.waiting.isEmpty || self.partitions.allSatisfy { self.isOccupied[$0] || self.isEmpty($0) }
     }
 
-    /// Records the answer of a node. Each node counts once, and `counts` is nil if it has none to give.
+    /// Records a node's answer. Each node counts once. `counts` is nil if the node could not provide any.
     mutating func take(_ counts: KeyCounts?, from node: NodeID) {
         guard let index = self.waiting.firstIndex(of: node) else { return }
         self.waiting.remove(at: index)

@@ -2,75 +2,76 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// What one owner has answered.
+/// One owner's answer in a round of a listing.
 struct ListPage {
     let node: NodeID
     let entries: [NamedRecord]
     let next: ListPosition?
 }
 
-/// What several owners say together about one object.
+/// The merged result of all owners' answers for one object.
 struct ListFinding {
     let name: ObjectName
     /// Whether it has a value that has not expired.
     let isLive: Bool
-    /// The pages that name it, one bit each; there are two of each owner at most.
+    /// A bit set of the pages that contain the object. Each owner contributes at most two pages.
     let pages: UInt64
 
-    /// Whether a page names it.
+    /// Whether the page with this index contains the object.
     func isNamed(by page: Int) -> Bool { self.pages & 1 << UInt64(page) != 0 }
 }
 
-/// A part of a listing that is being put together for a client.
+/// One page of a listing that is being assembled for a client.
 struct ListOperation {
-    /// Listings at once; more are refused as overloaded.
+    /// The maximum number of concurrent listings. Further ones are refused as overloaded.
     static let countMax = 64
-    /// Questions to owners, one after another, after which a page is answered although it is not full.
+    /// The number of rounds of requests to owners after which a page is returned even if it is not full.
     static let roundsMax = 64
-    /// Bytes of names after which a page is answered although it is not full.
+    /// The total size of the names at which a page is returned even if it has fewer names than requested.
     static let bytesMax = 2 << 20
-    /// The share of the client's time after which an owner that is silent is left out.
+    /// A silent owner is excluded after the client's timeout divided by this number.
     static let roundTimeoutDivisor: Int64 = 4
 
     let target: ReplyTarget
     let request: ListRequest
-    /// R of the round under way: N may change between two rounds.
+    /// R for the current round. N, and with it R, may change between rounds.
     var needed = 1
     let deadline: Instant
-    /// How long one round may take before those who are silent are left out.
+    /// How long a round may take before silent owners are excluded.
     let roundTimeout: TimeSpan
-    /// All groups before this one were looked at.
+    /// The position that the listing has reached. All token groups before it have been examined.
     var position: ListPosition
-    /// What is to be shown, so far.
+    /// The names collected so far.
     var names: [ByteBuffer] = []
     var bytes = 0
     var rounds = 0
-    /// Owners that refused, were silent, or went away.
+    /// Owners that are excluded because they refused, were silent or became unreachable.
     var leftOut: [NodeID] = []
-    /// Where the run of tokens ends that the round under way is about.
+    /// The last token of the current round's range.
     var last = Token(rawValue: 0)
     var roundEnds: Instant
-    /// Who has not answered the round under way.
+    /// The owners that have not answered in the current round.
     var waiting: [NodeID] = []
-    /// What the others answered.
+    /// The answers received in the current round.
     var pages: [ListPage] = []
-    /// Whether those were asked again who did not name what others show.
+    /// Whether this round has already requeried the owners that omitted a key which another owner listed.
     var hasAskedAgain = false
-    /// Whether it was decided whether to request key counts. A page requests them at most once.
+    /// Whether the decision to request key counts has been made. A page requests them at most once.
     var hasPlannedKeyCounts = false
-    /// What the key counts say, once they have been requested.
+    /// The partitions known to be empty, once key counts have been requested.
     var emptyPartitions: EmptyPartitions?
 
-    /// Whether a client can go on from here.
+    /// Whether the listing has made progress, so that the client can continue from `position`.
     var hasComeForward: Bool { self.position > self.request.from }
 
-    /// Where the first of the pages ends; nil when all go to the end of the run.
+    /// The earliest position at which an owner's answer ends. Nil if all answers cover the whole range.
     var bound: ListPosition? { self.pages.compactMap(\.next).min() }
 
-    /// Whether a page for the client is full.
+    /// Whether the client's page is full.
     var isFull: Bool { self.names.count >= Int(self.request.limit) || self.bytes >= Self.bytesMax }
 
-    /// Whom to ask again, and what: who did not name a key that others show may have left it out as deleted.
+    /// Returns follow-up requests for the owners that omitted a key which another owner listed, because they may have
+    /// omitted it as deleted.
     mutating func questionsAgain(_ findings: [ListFinding]) -> [(node: NodeID, ListQuestion)] {
         var questions: [(node: NodeID, ListQuestion)] = []
         for (index, page) in self.pages.enumerated() {
@@ -97,7 +98,8 @@ struct ListOperation {
         return questions
     }
 
-    /// Shows what lives, as far as the client's page has room, and goes on behind it; true when the ring is through.
+    /// Adds live objects to the client's page until it is full, and advances `position` past them. Returns true at the
+    /// end of the ring.
     mutating func take(_ findings: [ListFinding]) -> Bool {
         var group = self.position
         for finding in findings {
@@ -120,7 +122,7 @@ struct ListOperation {
         return false
     }
 
-    /// Notes a live object; names of buckets once each, sorted.
+    /// Adds a live object to the page. In a listing of buckets, the names are kept sorted and unique.
     mutating func show(_ name: ObjectName) {
         guard self.request.bucket == nil, !self.target.isSurvey else {
             let shown = self.target.isSurvey ? name.fieldBytes : name.key

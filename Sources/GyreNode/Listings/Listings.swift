@@ -4,16 +4,17 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// Listing keys across the cluster: the ring is walked in the order of tokens, R owners are asked for each run of it, and what
-/// they answer is merged, so that a key is shown when a read with R would find it.
+/// Lists keys across the cluster. The coordinator walks the ring in token order, asks R owners for each range, and
+/// merges their answers. A key is therefore listed if a read with that R would find it.
 ///
-/// An owner looks only at leaves in which the bucket has living keys, so what is deleted there may be missing in its answer. A key
-/// that one owner shows and another does not name is therefore asked for once more, at that other.
+/// An owner reads only the Merkle leaves in which the bucket has live keys, so its answer may omit deleted keys. If one
+/// owner lists a key that another omits, the second owner is asked again for that key.
 ///
-/// Stateless: a page says where to go on, and any node can. Work per page is bounded by rounds, so a page may be empty and yet
-/// not the last. Hints that fallbacks keep are not looked at. In a sparse bucket, a page skips the `EmptyPartitions`.
+/// A listing keeps no state between pages. Each page returns the next position, from which any node can continue. The
+/// number of rounds per page is limited, so an empty page is not necessarily the last. Hints on fallbacks are not read.
+/// In a sparse bucket, a page skips the `EmptyPartitions`.
 extension Node {
-    /// A client wants a part of a listing.
+    /// Starts to assemble one page of a listing.
     mutating func startList(_ request: ListRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         if let failure = self.refusal(of: request, for: target) {
             if failure == .overloaded { self.counters.overloaded += 1 }
@@ -46,7 +47,8 @@ extension Node {
         return nil
     }
 
-    /// Asks R owners about the next run of the ring, or answers when that cannot be or need not be.
+    /// Asks R owners for the next range of the ring. Answers the client instead if the page is complete or too few
+    /// owners remain.
     private mutating func nextRound(_ operation: ListOperation) {
         var operation = operation
         if let empty = operation.emptyPartitions {
@@ -78,14 +80,15 @@ extension Node {
     }
 
     private mutating func ask(_ questions: [(node: NodeID, ListQuestion)], for operation: ListOperation) {
-        // A new tag for each round, so that a late answer to an earlier one finds nothing.
+        // Each round has a new tag, so that a late answer to an earlier round is ignored.
         let tag = self.lists.insert(operation)
         for (node, question) in questions where node != self.me { self.send(node, .list(tag: tag, question)) }
         for (node, question) in questions where node == self.me { self.list(question, for: node, tag) }
     }
 
-    /// The longest run of partitions from `position` on that `needed` reachable nodes own as a whole, and those nodes; fewer
-    /// nodes when not even the first partition has so many. `kept` is among them if it can be asked for the first.
+    /// Returns the longest run of partitions from `position` that have `needed` reachable owners in common, and those
+    /// owners. It returns fewer owners if even the first partition does not have enough. The run ends before any
+    /// partition that `kept` cannot list, provided that `kept` can list the first one.
     func run(
         from position: ListPosition, needed: Int, leftOut: [NodeID], keeping kept: NodeID? = nil
     ) -> (nodes: [NodeID], last: Token) {
@@ -99,7 +102,7 @@ extension Node {
             nodes = both
             partition += 1
         }
-        // The own disk needs no message.
+        // Prefer this node, because reading the local disk needs no message.
         if let place = nodes.firstIndex(of: self.me) { nodes.swapAt(0, place) }
         let shift = UInt64(64 - self.options.partitionCount.trailingZeroBitCount)
         let end = UInt64(partition + 1)
@@ -117,7 +120,7 @@ extension Node {
         return usable.subtracting(avoided).map { replicas.node(at: $0) }
     }
 
-    /// An owner has answered.
+    /// Handles an owner's answer to a listing or a clear.
     mutating func onListed(from node: NodeID, _ tag: UInt64, _ answer: ListAnswer) {
         if let index = self.clears.index(of: tag) { return self.onListedToClear(from: node, index, answer) }
         guard let index = self.lists.index(of: tag), self.lists[index].waiting.contains(node) else { return }
@@ -176,7 +179,7 @@ extension Node {
         self.nextRound(operation)
     }
 
-    /// Whether an answer can be one to the question: in order, in its run, and getting somewhere.
+    /// Whether an owner's answer is valid: it is sorted, lies within the requested range, and makes progress.
     mutating func isSound(
         _ entries: [NamedRecord], _ next: ListPosition?, from position: ListPosition, to last: Token
     ) -> Bool {
@@ -190,7 +193,7 @@ extension Node {
         return false
     }
 
-    /// What the pages say together about each object, as far as all of them go, in storage order.
+    /// Merges the owners' answers for each object, in storage order, up to the position that all of them have reached.
     private mutating func findings(of operation: ListOperation) -> [ListFinding] {
         let bound = operation.bound
         var entries: [(page: Int, entry: NamedRecord)] = []
@@ -220,7 +223,7 @@ extension Node {
                 merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
                 ? Heads(merged.versions, at: self.now.wall).exists
                 : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
-            // An expired value, or the end mark of a delete, would still win against an older value of another cluster.
+            // A survey includes expired values and end marks, which would win against another cluster's older value.
             let isShown = operation.target.isSurvey ? !merged.versions.isEmpty : isLive
             findings.append(ListFinding(name: name, isLive: isShown, pages: pages))
         }
@@ -231,7 +234,8 @@ extension Node {
         self.answer(operation.target, .listed(ListedNames(names: operation.names, next: next)))
     }
 
-    /// What was found so far is an answer when a client can go on from there, and fails then.
+    /// Returns the partial page if the listing has made progress, and otherwise fails it. If the owners are still
+    /// unavailable, the client's next request fails.
     private mutating func failList(_ operation: ListOperation, got: Int) {
         if operation.hasComeForward { return self.endList(operation, next: operation.position) }
         self.counters.unavailable += 1
@@ -245,7 +249,7 @@ extension Node {
         self.nextRound(operation)
     }
 
-    /// Ends listings whose time is up, and leaves out who is silent.
+    /// Ends listings that are past their deadline, and excludes silent owners.
     mutating func expireLists() {
         let now = self.now
         self.found.removeAll(keepingCapacity: true)
@@ -262,7 +266,7 @@ extension Node {
         }
     }
 
-    /// `node` can no longer be reached.
+    /// Repeats the rounds that wait for the unreachable `node`, without it.
     mutating func failLists(at node: NodeID) {
         self.found.removeAll(keepingCapacity: true)
         self.lists.indices(into: &self.found) { $0.waiting.contains(node) }

@@ -7,7 +7,8 @@ import NIOCore
 
 /// Finding the partitions that a listing or a clear can skip (docs/ARCHITECTURE.md).
 extension Node {
-    /// Prepares to collect the key counts of `bucket` for `tokens`. Returns nil if listing them is likely to be cheaper.
+    /// Prepares to collect the key counts of `bucket` for `tokens`. Returns nil if listing them is likely to be
+    /// cheaper.
     ///
     /// The operation ends after about `keysWanted` keys. The caller must pass `peers` to `requestKeyCounts`.
     mutating func planKeyCounts(
@@ -31,7 +32,8 @@ extension Node {
         return (empty, peers)
     }
 
-    /// Asks `peers` for their key counts on behalf of the listing or clear that has `tag`, which also handles the timeout.
+    /// Asks `peers` for their key counts on behalf of the listing or clear that has `tag`, which also handles the
+    /// timeout.
     mutating func requestKeyCounts(of bucket: ByteBuffer, from peers: [NodeID], tag: UInt64, timeout: TimeSpan) {
         let milliseconds = UInt32(clamping: max(1, timeout.wholeMilliseconds))
         for node in peers {
@@ -40,12 +42,12 @@ extension Node {
         }
     }
 
-    /// A peer has answered `requestKeyCounts`.
+    /// Handles a peer's answer to `requestKeyCounts`.
     mutating func onKeyCounts(from node: NodeID, _ tag: UInt64, _ response: ClientResponse) {
         guard self.isInFlight(tag) else { return }
         var counts: KeyCounts?
         if case .inquired(let body) = response {
-            // Without these counts, fewer partitions are skipped.
+            // Ignoring invalid counts is safe: it only means that fewer partitions are skipped.
             counts = try? KeyCounts(encoded: body)
             if counts == nil { self.counters.malformedMessages += 1 }
         }

@@ -4,18 +4,18 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Listings, the side that is asked.
+/// The owner's side of a listing.
 extension Node {
-    /// Objects that one look at the disk takes in, at first and when a group of tokens is larger than that.
+    /// The usual limits of one disk read. If a single token group exceeds them, it is reread with higher limits.
     private static let pageMax = 1_024
     private static let pageBytesMax = 1 << 20
     private static let groupBytesMax = 8 << 20
 
-    /// Lists what this node holds, for a coordinator or, under the tag of a listing of its own, for itself.
+    /// Lists local objects for the coordinator `node`, which may be this node.
     mutating func list(_ question: ListQuestion, for node: NodeID, _ tag: UInt64) {
         let isSane = question.last >= question.from.first
         if isSane, node != self.me, self.isForeign(question) {
-            // Who asks knows an older ring, in which this node owned what it has handed over since.
+            // The sender has an older ring, in which this node owned partitions that it has since handed over.
             self.tellRing(to: node, wantsRest: true)
             return self.tell(node, tag, .refused)
         }
@@ -25,7 +25,7 @@ extension Node {
         self.answerAfterTransactions(.list(question, node, tag: tag), about: question.from.first...question.last)
     }
 
-    /// Whether this node has no share in some partition that is asked about.
+    /// Whether the request covers a partition that this node does not own.
     private func isForeign(_ question: ListQuestion) -> Bool {
         let partitions =
             self.ring.partition(of: question.from.first).index...self.ring.partition(of: question.last).index
@@ -33,7 +33,7 @@ extension Node {
         return partitions.contains { self.isForeign(Token(rawValue: UInt64($0) << shift)) }
     }
 
-    /// The tokens to look at, and where to go on behind them.
+    /// Returns the token ranges to read, and the token at which the listing continues after them.
     private func runs(for question: ListQuestion) -> (runs: [ClosedRange<Token>], next: Token?) {
         switch question.scope {
         case .living:
@@ -56,14 +56,14 @@ extension Node {
         range.countMax = countMax
         range.bytesMax = bytesMax
         range.shape = .heads
-        // What has expired is as good as deleted: here too, whoever asks looks again at what only others show.
+        // Omit expired values like deleted ones. The coordinator asks again if another owner lists the key.
         if case .living = question.scope { range.overBefore = self.now.wall }
         let rest = next.map { ListPosition(of: $0) }
         let work = self.diskTag(.list(from: node, tag: tag, question, countMax: countMax, rest: rest))
         self.store(.list(work, range))
     }
 
-    /// The disk has listed a page.
+    /// Handles the disk's reply to a listing.
     mutating func onListedLocally(
         _ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int, rest: ListPosition?,
         _ outcome: StorageOutcome
@@ -73,7 +73,7 @@ extension Node {
         if let name = page.next {
             let position = ListPosition(of: name.token)
             guard position > question.from else {
-                // The group is larger than the page; once more, and all of it.
+                // A single token group is larger than the page, so reread it with higher limits.
                 if countMax < ListQuestion.entriesMax {
                     return self.look(
                         question, for: node, tag, countMax: ListQuestion.entriesMax, bytesMax: Self.groupBytesMax)
@@ -86,7 +86,7 @@ extension Node {
         for entry in page.entries {
             if let next, ListPosition(of: entry.name.token) >= next { break }
             guard entry.digest != nil else {
-                // Whether the object lives is unknown here until the record is healed.
+                // The record is corrupt, so this node cannot tell whether the object exists until it is healed.
                 self.beginHeal(entry.name)
                 return self.tell(node, tag, .refused)
             }
@@ -103,7 +103,7 @@ extension Node {
 }
 
 extension ListQuestion {
-    /// Whether the object is one of those wanted.
+    /// Whether `name` has the requested bucket and prefix.
     func matches(_ name: ObjectName) -> Bool {
         if let bucket = self.bucket, bucket != name.bucket { return false }
         return name.key.readableBytesView.starts(with: self.prefix.readableBytesView)

@@ -4,9 +4,9 @@ import GyreStorage
 
 /// The kinds of operations that a node has in flight. The kind is the top four bits of an operation's tag.
 ///
-/// Every question about all operations is an exhaustive `switch` in this file, so a new kind does not compile until each
-/// question is answered for it. Do not add a `default`: a missing kind can bring deleted data back.
-/// Four bits allow 15 kinds. Further operations must share a kind, as those of regions do, or widen the field.
+/// Every query about all operations is an exhaustive `switch` in this file, so a new kind does not compile until each
+/// query handles it. Do not add a `default`, because a forgotten kind can bring deleted data back. Four bits allow 15
+/// kinds. Further operations must share a kind, as the region operations do, or widen the field.
 enum OperationKind: UInt64, CaseIterable {
     /// A write that this node coordinates.
     case put = 1
@@ -14,7 +14,7 @@ enum OperationKind: UInt64, CaseIterable {
     case get
     /// A request that was passed to another node.
     case forward
-    /// A request to the local disk that has no other kind; see `DiskWork`.
+    /// A local disk request that belongs to no other kind. See `DiskWork`.
     case diskWork
     /// The replacement of a corrupt record.
     case heal
@@ -42,8 +42,8 @@ enum OperationKind: UInt64, CaseIterable {
     /// The kind of the operation that has `tag`; nil for tag 0.
     init?(tag: UInt64) { self.init(rawValue: tag >> 60) }
 
-    // The order of effects is part of a simulated run, so recorded seeds depend on these two orders. A kind that is not named
-    // comes last.
+    // The orders in which kinds are expired and failed. They determine the order of effects, so recorded simulator
+    // seeds depend on them. Kinds that are not listed come last.
     fileprivate static let expiryOrder = Self.all(startingWith: [
         .put, .get, .forward, .lock, .heal, .delivery, .exchange, .explain, .list, .clear,
     ])
@@ -117,7 +117,8 @@ extension Node {
         }
     }
 
-    /// Whether a client still waits for an answer. A node finishes a stop, or leaves its cluster, only when this is false.
+    /// Whether a client still waits for an answer. A node completes a shutdown, or leaves its cluster, only when this
+    /// is false.
     var hasWaitingClients: Bool {
         !self.early.isEmpty || self.startup.count > 0
             || OperationKind.allCases.contains { self.hasWaitingClients(for: $0) }
@@ -191,7 +192,7 @@ extension Node {
 
     /// Whether an operation still relies on owners that it chose under an earlier state of the ring.
     ///
-    /// This node takes no step of a ring change until this is false (docs/internals/ring.md).
+    /// This node does not advance a ring change until this is false (docs/internals/ring.md).
     var usesEarlierRing: Bool { OperationKind.allCases.contains { self.usesEarlierRing($0) } }
 
     private func usesEarlierRing(_ kind: OperationKind) -> Bool {
@@ -225,14 +226,15 @@ extension Node {
             case .transaction: self.transactions.underWay.sorted()
             // These write through a put, which checks the home of its bucket when it begins.
             case .forward, .lock, .clear: []
-            // What another region has sent is not sent on.
+            // Writes received from another region are not forwarded.
             case .region: []
             case .get, .diskWork, .heal, .delivery, .exchange, .served, .inspection, .explain, .list: []
             }
         }
     }
 
-    /// Whether an operation may still add an entry to the change log. The log of a leaving node is final only after that.
+    /// Whether an operation may still add an entry to the change log. A leaving node's log is final only when this is
+    /// false.
     var mayAppendToChangeLog: Bool {
         OperationKind.allCases.contains { kind in
             switch kind {

@@ -4,9 +4,9 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Where a record that is merged into the local disk came from, and who waits for the result.
+/// The origin of a record that is merged into the local disk, which also determines the recipient of the result.
 enum MergeSource {
-    /// Another node replicates a write, repairs a read or delivers a hint. Tag 0 wants no answer.
+    /// Another node replicates a write, repairs a read or delivers a hint. If the tag is 0, no reply is sent.
     case peer(NodeID, tag: UInt64, need: DiskNeed, RecordRole)
     /// A read that this node coordinated found the local copy stale.
     case readRepair
@@ -64,7 +64,7 @@ extension MergeSource {
         }
     }
 
-    /// Whether the disk serves the requests of clients first.
+    /// The disk priority of the merge. Background merges yield to client requests.
     var kind: MergeKind {
         switch self {
         case .exchange, .servedExchange: .background
@@ -80,7 +80,7 @@ extension MergeSource {
         }
     }
 
-    /// What happens when the disk has answered.
+    /// The `DiskWork` that handles the disk's reply.
     fileprivate func work(for entry: NamedRecord, at me: NodeID) -> DiskWork {
         switch self {
         case .peer(let node, let tag, _, .copy):
@@ -100,7 +100,8 @@ extension MergeSource {
 
 /// The only path by which a received record is merged into the local disk.
 extension Node {
-    /// Asks the disk to merge all of `records`, or none of them. `source` decides the disk reserve, the clock update and the priority.
+    /// Asks the disk to merge all of `records`, or none of them. `source` decides the disk reserve, the clock update
+    /// and the priority.
     @discardableResult
     mutating func mergeRecords(_ records: some Swift.Collection<NamedRecord>, from source: MergeSource)
         -> MergeAdmission
@@ -122,7 +123,7 @@ extension Node {
                 self.changeLog.noteWrite()
                 self.merge(entry, tag: tag, from: source, receivedAt: self.now.wall)
             case .transaction(let part):
-                // `store` would hold the request back until this very transaction has ended.
+                // Bypass `store`, which would defer the request until this same transaction has ended.
                 self.wait(for: tag.rawValue, part)
                 let kind = self.mayMergeWithoutSync ? MergeKind.prepared : source.kind
                 self.effects.append(.store(.merge(tag, entry.name, record: entry.record, kind: kind)))
@@ -133,11 +134,11 @@ extension Node {
 
     /// Whether a committed transaction may unlock before its merges are synced.
     ///
-    /// Older programs would take a torn unsynced write for corruption. An urgent log may hold the transaction's own entry,
-    /// which would then reach the disk after the merges.
+    /// Older programs would take a torn unsynced write for corruption. An urgent log may hold the transaction's own
+    /// entry, which would then reach the disk after the merges.
     private var mayMergeWithoutSync: Bool { self.hasAdopted(.fastCommits) && !self.transactions.log.isUrgent }
 
-    /// `mergeRecords` for one record.
+    /// Calls `mergeRecords` with a single record.
     @discardableResult
     mutating func mergeRecord(_ record: ByteBuffer, of name: ObjectName, from source: MergeSource) -> MergeAdmission {
         self.mergeRecords(CollectionOfOne(NamedRecord(name: name, record: record)), from: source)

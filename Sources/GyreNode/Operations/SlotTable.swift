@@ -1,18 +1,21 @@
-/// Operations in flight, found by tag without hashing; a tag is never used twice while it could still be answered.
+/// A table of operations in flight, which are looked up by tag without hashing. A tag is never reused while a reply to
+/// it could still arrive.
 ///
-/// A tag is kind (4 bits), generation (28 bits) and index (32 bits). A slot's generation moves on when it is freed, so
-/// an answer that comes too late finds nothing. It begins anywhere, so that an answer to an earlier life of the node finds
-/// nothing either: a peer whose disk is slow sends it over the connection of the next life, and counting it there would
-/// acknowledge a write that nobody has. Tag 0 is never given out: it means "no answer wanted".
+/// A tag consists of a kind (4 bits), a generation (28 bits) and an index (32 bits). A slot's generation advances when
+/// the slot is freed, so a late reply matches nothing. Tag 0 is never assigned, because it means "no reply wanted".
 ///
-/// The operations lie in memory of the table's own, since a look into an array of optionals copies the whole element, which
-/// counts a dozen references up and down. Invariant: a place is initialized exactly while its state says `inUse`.
+/// The first generation depends on the node's incarnation, so a reply to an earlier incarnation matches nothing either.
+/// A peer with a slow disk can send such a reply after this node has restarted, and counting it would acknowledge a
+/// write that the peer does not have.
+///
+/// The table manages its own memory, because reading from an array of optionals copies the whole element, which retains
+/// and releases a dozen references. Invariant: a slot is initialized if and only if its state has `inUse`.
 struct SlotTable<Operation>: ~Copyable {
     private let kind: OperationKind
     private let firstGeneration: UInt64
     private var operations: UnsafeMutablePointer<Operation>
     private var capacity: Int
-    /// By place: its generation, and `inUse` while an operation is there.
+    /// For each slot, its generation, with the `inUse` bit set while it contains an operation.
     private var states: [UInt64] = []
     private var free: [Int] = []
 
@@ -21,7 +24,7 @@ struct SlotTable<Operation>: ~Copyable {
     /// How many operations are in flight.
     var count: Int { self.states.count - self.free.count }
 
-    /// An empty table; `incarnation` is a number that no other life of the node is likely to have.
+    /// Creates an empty table. `incarnation` is a number that no other incarnation of the node is likely to have.
     init(kind: OperationKind, incarnation: UInt64) {
         self.kind = kind
         self.firstGeneration = incarnation % 0xFFF_FFFF + 1
@@ -34,10 +37,10 @@ struct SlotTable<Operation>: ~Copyable {
         self.operations.deallocate()
     }
 
-    /// Keeps `operation` and returns its tag.
+    /// Stores `operation` and returns its tag.
     mutating func insert(_ operation: consuming Operation) -> UInt64 { self.tag(self.place(operation)) }
 
-    /// Keeps `operation` and returns where it lies.
+    /// Stores `operation` and returns its index.
     mutating func place(_ operation: consuming Operation) -> Int {
         let index: Int
         if let reused = self.free.popLast() {
@@ -53,7 +56,7 @@ struct SlotTable<Operation>: ~Copyable {
         return index
     }
 
-    /// Twice the places; all are in use when this is called.
+    /// Doubles the capacity. All slots must be in use.
     private mutating func grow() {
         let larger = UnsafeMutablePointer<Operation>.allocate(capacity: self.capacity * 2)
         larger.moveInitialize(from: self.operations, count: self.capacity)
@@ -62,7 +65,7 @@ struct SlotTable<Operation>: ~Copyable {
         self.capacity *= 2
     }
 
-    /// Where the operation with `tag` lies, or nil when it is over or never was.
+    /// The index of the operation with `tag`, or nil if no such operation is in flight.
     func index(of tag: UInt64) -> Int? {
         let index = Int(tag & 0xFFFF_FFFF)
         guard tag >> 60 == self.kind.rawValue, index < self.states.count,
@@ -76,7 +79,7 @@ struct SlotTable<Operation>: ~Copyable {
         self.kind.rawValue << 60 | (self.states[index] & 0xFFF_FFFF) << 32 | UInt64(index)
     }
 
-    /// The operation at `index`, which must be in use; looked at and changed in place.
+    /// Accesses the operation at `index` in place. The slot must be in use.
     subscript(_ index: Int) -> Operation {
         _read {
             precondition(self.isInUse(index), "slot \(index) is free")
@@ -96,10 +99,11 @@ struct SlotTable<Operation>: ~Copyable {
         return (self.operations + index).move()
     }
 
-    /// Places in use, lowest first, appended to `found`; walks all slots ever used at once.
+    /// Appends the indices of the matching operations to `found`, in ascending order. The cost is proportional to the
+    /// peak number of operations.
     ///
-    /// `matches` only looks; it is lent the place itself because a borrowed operation would be copied for it, with all its
-    /// references.
+    /// `matches` must not change the operation. Its parameter is `inout` only because a borrowed operation would be
+    /// copied, with all its references.
     func indices(into found: inout [Int], where matches: (inout Operation) -> Bool) {
         if self.count == 0 { return }
         for index in self.states.indices where self.isInUse(index) && matches(&self.operations[index]) {
@@ -112,10 +116,10 @@ struct SlotTable<Operation>: ~Copyable {
         self.states.indices.contains { self.isInUse($0) && matches(&self.operations[$0]) }
     }
 
-    /// The tags of all operations, in the order of their places.
+    /// The tags of all operations, in index order.
     var tags: [UInt64] { self.states.indices.filter { self.isInUse($0) }.map { self.tag($0) } }
 
-    /// Shows each operation.
+    /// Calls `body` with each operation.
     func visit(_ body: (borrowing Operation) -> Void) {
         for index in self.states.indices where self.isInUse(index) { body(self.operations[index]) }
     }

@@ -6,9 +6,9 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// What this node finds out about one object, for itself or for another node.
+/// The local reads that collect this node's state of one object for `gyre explain`.
 struct InspectOperation {
-    /// Who asked: a peer under its tag, or the own explanation with that tag.
+    /// The requesting node, which may be this node. `tag` identifies its `ExplainOperation`.
     let from: NodeID
     let tag: UInt64
     let name: ObjectName
@@ -16,9 +16,9 @@ struct InspectOperation {
     var inspection: Inspection
 }
 
-/// An explanation that waits for what other nodes know.
+/// A `gyre explain` request that waits for the inspections of the nodes.
 struct ExplainOperation {
-    /// The most nodes that are asked.
+    /// The maximum number of nodes that are asked.
     static let nodesMax = 64
 
     let target: ReplyTarget
@@ -28,9 +28,9 @@ struct ExplainOperation {
     let deadline: Instant
 }
 
-/// `gyre explain`: an object on every node that has something to do with it.
+/// Implements `gyre explain`, which shows an object's state on its owners and on the nodes that store hints for it.
 extension Node {
-    /// A client wants to know all about an object.
+    /// Asks the reachable nodes for their state of an object.
     mutating func startExplain(_ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan) {
         let leaf = self.trees.leaf(of: name.token)
         let replicas = self.replicaSet(of: name.token, isSloppy: self.allowsFallbacks(in: name.bucket), isRead: true)
@@ -48,7 +48,7 @@ extension Node {
             token: name.token, partition: UInt32(leaf.partition), leaf: UInt16(leaf.leaf), entries: entries,
             readers: readers.prefix(reads).map { replicas.node(at: $0) })
         let waiting = nodes.filter { self.isReachable($0) }
-        // A little is left of the client's time, so that an answer without the slow ones still arrives.
+        // Use only part of the client's timeout, so that a report without the slow nodes still arrives in time.
         let span = min(timeout, self.options.timeoutMost) / 4 * 3
         let tag = self.explains.insert(
             ExplainOperation(
@@ -62,7 +62,7 @@ extension Node {
         }
     }
 
-    /// Finds out what this node knows about an object.
+    /// Reads the local record and hints of an object, and reports them to `node`.
     mutating func inspect(_ name: ObjectName, for node: NodeID, _ tag: UInt64) {
         guard self.inFlight < self.options.inFlightMax else {
             self.counters.overloaded += 1
@@ -83,7 +83,7 @@ extension Node {
         }
     }
 
-    /// The disk has told something about an object that is inspected.
+    /// Handles the disk's reply to one read of an inspection.
     mutating func onInspectRead(_ work: UInt64, target: NodeID?, _ outcome: StorageOutcome) {
         guard let index = self.inspections.index(of: work) else { return }
         switch (target, outcome) {
@@ -110,7 +110,7 @@ extension Node {
         }
     }
 
-    /// A node has told what it knows.
+    /// Adds a node's inspection to the report.
     mutating func onInspected(from node: NodeID, _ tag: UInt64, _ inspection: Inspection) {
         guard let index = self.explains.index(of: tag), self.explains[index].waiting.contains(node) else { return }
         self.explains[index].waiting.removeAll { $0 == node }
@@ -124,7 +124,7 @@ extension Node {
 
     private mutating func endExplain(_ index: Int) {
         var operation = self.explains.remove(index)
-        // Of nodes that are no owners only those that keep something for one are of interest.
+        // A node that is not an owner is listed only if it stores a hint for the object.
         operation.report.entries.removeAll { $0.place == nil && ($0.inspection?.hintsFor.isEmpty ?? true) }
         self.answer(operation.target, .explained(operation.report))
     }
@@ -139,7 +139,7 @@ extension Node {
         }
     }
 
-    /// Answers explanations whose time is up with what is known.
+    /// Answers each explanation that is past its deadline with the inspections received so far.
     mutating func expireExplains() {
         let now = self.now
         self.found.removeAll(keepingCapacity: true)

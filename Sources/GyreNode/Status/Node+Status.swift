@@ -4,9 +4,9 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// The status report, which waits for the figures of the disk.
+/// Builds the status report, which includes statistics (`StorageFigures`) that the disk must provide.
 extension Node {
-    /// Lets a client wait for the next look at the disk's figures, unless `inFlightMax` do already.
+    /// Queues a status request for the next query of the disk's statistics, unless `inFlightMax` requests already wait.
     mutating func startStatus(_ target: ReplyTarget) {
         guard self.status.askers.count < self.options.inFlightMax else {
             self.counters.overloaded += 1
@@ -17,8 +17,8 @@ extension Node {
         self.answerStatusWithoutDisk()
     }
 
-    /// Asks the disk for its figures on behalf of all who wait, one look at a time: each walks a directory, and many clients may ask.
-    /// Nobody is answered with figures from before they asked.
+    /// Queries the disk's statistics for all waiting requests. Only one query runs at a time, because each walks a
+    /// directory and many clients may ask. A request is never answered by a query that began before it arrived.
     private mutating func lookAtFigures() {
         guard self.status.lookingSince == nil, !self.status.askers.isEmpty else { return }
         self.status.lookingSince = self.now.instant
@@ -28,7 +28,7 @@ extension Node {
         self.store(.figures(tag))
     }
 
-    /// The disk has its figures.
+    /// Answers the status requests that waited for these statistics.
     mutating func onFigures(_ outcome: StorageOutcome) {
         let served = self.status.served
         self.status.served = []
@@ -40,10 +40,10 @@ extension Node {
         for asker in served { self.answer(asker, .status(report)) }
     }
 
-    /// How long a degraded node waits for the figures of its disk: briefly if the disk is known to be stalled.
+    /// How long a degraded node waits for its disk's statistics. The wait is short if the disk is known to be stalled.
     private var figuresWaitMax: TimeSpan { self.health.fault == .stalledDisk ? .milliseconds(100) : .seconds(2) }
 
-    /// Lets a degraded node say what is wrong although its disk does not answer. Called with every tick.
+    /// Lets a degraded node report its status although its disk does not answer. Called on every tick.
     mutating func answerStatusWithoutDisk() {
         guard self.health.fault != nil, let since = self.status.lookingSince,
             self.now.instant.since(since) >= self.figuresWaitMax
@@ -56,7 +56,7 @@ extension Node {
         for asker in askers { self.answer(asker, .status(report)) }
     }
 
-    /// The partitions in which this node reaches no majority of the owners.
+    /// The number of partitions in which this node cannot reach a majority of the owners.
     private var partitionsWithoutMajority: Int {
         (0..<self.options.partitionCount).count { index in
             let owners = self.ring.owners(of: PartitionID(index: index))

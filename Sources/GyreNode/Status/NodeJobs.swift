@@ -1,18 +1,18 @@
 package import GyreBase
 package import GyreMessages
 
-/// A repair that is not over, as one node knows it.
+/// One node's view of a repair in progress.
 package struct RepairUnderWay: Sendable {
     package let request: RepairRequest
-    /// Where it was started.
+    /// The node on which the repair was started.
     package let coordinator: NodeID
-    /// Of all nodes where `began` is known, and else of this one's part.
+    /// The totals of all nodes if `began` is set, and otherwise only this node's counts.
     package let counts: RepairCounts
-    /// Nil for a repair that was started elsewhere, or in an earlier life.
+    /// When the repair began. Nil if it was started on another node or in an earlier incarnation.
     package let began: Instant?
 }
 
-/// The long work that a node does, for operators.
+/// Reports the node's long-running jobs to operators.
 extension Node {
     /// The repairs that this node coordinates, and its part of all repairs.
     package var repairsUnderWay: [RepairUnderWay] { self.repairs.repairsUnderWay(self) }
@@ -27,10 +27,10 @@ extension Node {
         self.repairs.mustRebuild ? self.repairs.counts(of: .rebuild) ?? RepairCounts() : nil
     }
 
-    /// What a change of the ring moves to and from this node.
+    /// The data that a ring change is moving to and from this node.
     package var transfers: RingReport { self.ringReport() }
 
-    /// Whether a page of that clear is being done.
+    /// Whether this node is currently processing a page of `clear`.
     package func isUnderWay(_ clear: ClientJobs.Clear) -> Bool {
         var isFound = false
         self.clears.visit { operation in

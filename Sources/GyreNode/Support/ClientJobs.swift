@@ -3,20 +3,20 @@ package import GyreCausality
 import GyreMessages
 package import NIOCore
 
-/// What a node has done for the long work of clients. Clears and backups are many requests that the node keeps nothing between, so this
-/// is only for operators to look at: no decision depends on it. A value inside the node.
+/// The progress of clears and backups on this node. Each is a series of independent client requests, between which the
+/// node needs no state. This record is only shown to operators, and no decision depends on it.
 package struct ClientJobs: Sendable {
-    /// The pages of one clear that were done here.
+    /// The pages of one clear that this node has processed.
     package struct Clear: Sendable {
-        /// These three tell it from others.
+        /// The date, bucket and prefix together identify the clear.
         package let date: HybridTime
         package let bucket: ByteBuffer
         package let prefix: ByteBuffer
-        /// When its first page began, and when one last began or ended.
+        /// When the first page began. `last` is when a page most recently began or ended.
         package let began: Instant
         package fileprivate(set) var last: Instant
         package fileprivate(set) var deleted: UInt64 = 0
-        /// Positions of the ring that were covered.
+        /// The number of ring positions covered so far.
         package fileprivate(set) var positions: UInt64 = 0
 
         func has(_ request: ClearRequest) -> Bool {
@@ -24,19 +24,19 @@ package struct ClientJobs: Sendable {
         }
     }
 
-    /// Work that has asked for nothing for so long has ended, or was given up.
+    /// A job that has made no request for this long is considered finished or abandoned.
     package static let pauseMost = TimeSpan.seconds(3)
-    /// The most clears that are remembered; the one that has rested longest goes.
+    /// The maximum number of clears that are remembered. The least recently active one is evicted.
     private static let clearsMax = 128
 
-    /// The one that was last active is the last.
+    /// The clears, with the most recently active one last.
     package private(set) var clears: [Clear] = []
-    /// Since when and until when a backup has read here without a pause.
+    /// The times of the first and the latest read in the current run of backup reads.
     package private(set) var backupReads: (began: Instant, last: Instant)?
 
-    /// A page begins, or has ended with `page`.
+    /// Records that a page has begun, or has ended with the result `page`.
     mutating func note(_ request: ClearRequest, _ page: ClearedKeys? = nil, at now: Instant) {
-        // Copies, as names are a part of all that came with them.
+        // Copy the names, because they are slices that would retain the whole buffer in which they arrived.
         var clear =
             self.clears.lastIndex { $0.has(request) }.map { self.clears.remove(at: $0) }
             ?? Clear(
@@ -52,7 +52,7 @@ package struct ClientJobs: Sendable {
         self.clears.append(clear)
     }
 
-    /// A backup reads.
+    /// Records a read by a backup.
     mutating func noteBackup(at now: Instant) {
         let began = self.backupReads.flatMap { now.since($0.last) < Self.pauseMost ? $0.began : nil }
         self.backupReads = (began ?? now, now)

@@ -1,35 +1,37 @@
 package import GyreBase
 
-/// Whether the wall clock goes as the monotonic one does. What has expired is removed from all replicas for good, so a clock that
-/// jumped must not say what that is. A value inside the node.
+/// Detects jumps of the wall clock by comparing it with the monotonic clock. Expired values are removed permanently
+/// from all replicas, so a clock that has jumped must not decide what has expired.
 package struct ClockWatch: Sendable {
-    /// The clocks differ by more than this after a jump; below it, a clock is being adjusted. A tenth of the time by which values are
-    /// removed late, 12 s as a rule.
+    /// A larger difference between the clocks counts as a jump, and a smaller one as an adjustment. It is a tenth of
+    /// the delay before expired values are removed, or 12 s by default.
     private let jumpLeast: TimeSpan
-    /// How long the clocks must go alike before the wall clock is believed, since the start or a jump: an hour as a rule.
+    /// How long the clocks must agree, after startup or a jump, before the wall clock is trusted. The default is an
+    /// hour.
     private let steadyLeast: TimeSpan
 
     private var anchor: Now
 
-    /// Nothing is believed at first: a machine may start with a wrong clock that is set right soon. `delay` is that of removals.
+    /// The wall clock is not trusted at first, because a machine may boot with a wrong time that is soon corrected.
+    /// `delay` is the delay before expired values are removed.
     package init(at now: Now, delay: TimeSpan = DeletionOptions().expiryDelay) {
         self.anchor = now
         self.jumpLeast = min(.seconds(60), delay / 10)
-        // Whoever wants values removed much later does not want to wait for days after each start.
+        // The period is capped, so that a long delay does not cause days of waiting after each restart.
         self.steadyLeast = delay < .seconds(120) ? TimeSpan(nanoseconds: delay.nanoseconds * 30) : .seconds(3_600)
     }
 
-    /// Compares the clocks; wanted with every tick.
+    /// Compares the clocks. Call this on every tick.
     package mutating func look(at now: Now) {
         let elapsed = now.instant.since(self.anchor.instant).wholeMilliseconds
         let shown = Int64(clamping: now.wall.milliseconds) - Int64(clamping: self.anchor.wall.milliseconds)
         if abs(shown - elapsed) > self.jumpLeast.wholeMilliseconds { self.anchor = now }
     }
 
-    /// What the wall clock showed when it began to go as the monotonic one does. Whether it was right does not matter to a value that was
-    /// written since: as much time has really passed.
+    /// The wall time since which the two clocks have run at the same rate. The age of a value written since then is
+    /// accurate, even if the wall clock itself is wrong.
     package var evenSince: WallTime { self.anchor.wall }
 
-    /// Whether the wall clock is to be believed.
+    /// Whether the wall clock can be trusted.
     package func isSteady(at now: Now) -> Bool { now.instant.since(self.anchor.instant) >= self.steadyLeast }
 }

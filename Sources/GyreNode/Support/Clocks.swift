@@ -4,16 +4,18 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// What nodes tell each other of their clocks, so that all go by one time (docs/internals/causality.md).
+/// The clock reports that nodes exchange so that all use the same time (docs/internals/causality.md).
 extension Node {
-    /// How often peers are told, unless there are too many for that. A clock that was set is told of at once.
+    /// The interval between clock reports, unless there are too many peers. A clock that was set is reported
+    /// immediately.
     static let clocksInterval = TimeSpan.seconds(5)
 
     /// Whether the node has so many peers that it reports its clocks to a few of them each second, in turn.
     private var rotatesClocks: Bool { Rotation.duration(peers: self.peers.connected.count) > Self.clocksInterval }
 
-    /// Tells a peer that has come first of all what the clocks here show, and waits for what it says: until then no write may count on it,
-    /// since its date could be earlier than that of one which the peer has acknowledged meanwhile.
+    /// Sends a clock report as the first message to a newly connected peer. The peer does not count toward a quorum
+    /// until it has reported too. Otherwise a local write could get an earlier timestamp than one that the peer has
+    /// acknowledged.
     mutating func greetWithClocks(_ node: NodeID) {
         if !self.peers.unheard.contains(node) { self.peers.unheard.append(node) }
         let (wall, hybrid) = self.clocks.cluster.told(at: self.now)
@@ -25,14 +27,14 @@ extension Node {
         if self.clocks.probes[node] != nil { self.probeClock(of: node) }
     }
 
-    /// A new peer has said something: its clocks, or, where it speaks an older version of the protocol, anything else.
+    /// Notes the first message from a new peer. It is a clock report, unless the peer uses an older protocol version.
     mutating func noteHeard(_ node: NodeID) {
         guard let index = self.peers.unheard.firstIndex(of: node) else { return }
         self.peers.unheard.remove(at: index)
         self.noteReachable()
     }
 
-    /// A peer has said what its clocks show.
+    /// Handles a peer's clock report.
     mutating func onClocks(of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading]) {
         let format = self.membership.record(of: node)?.format ?? .unversioned
         var delay: ClusterClock.Delay = format >= .openPromises ? .unknown : .unmeasurable
@@ -70,8 +72,8 @@ extension Node {
         }
     }
 
-    /// Renews the readings of peers that were cut off or paused. The last report that they got may have waited in a
-    /// socket, and their next turn can be far away.
+    /// Sends a fresh clock report to peers that were unreachable or paused. Their last report may have been delayed in
+    /// a socket, and their next turn in the rotation can be far away.
     mutating func renewClocks(atPeersMissingFrom earlier: [NodeID]) {
         guard self.rotatesClocks else { return }
         let known = Set(earlier)
@@ -88,12 +90,12 @@ extension Node {
         }
     }
 
-    /// A record came from another node: what is written here from now on is dated later.
+    /// Advances the hybrid clock past the timestamps in a received record, so that later local writes have later ones.
     mutating func observe(_ record: ByteBuffer) {
         if let date = Siblings.latestTime(of: record) { self.clocks.cluster.observe(date, at: self.now) }
     }
 
-    /// Tells all peers now and then what the clocks here show, and the operator whose clock is wrong.
+    /// Sends the periodic clock reports, and reports members with wrong clocks to the operator.
     mutating func tellClocks() {
         let isDue = self.now.instant >= self.clocks.tellAt
         if self.clocks.cluster.takeWasSet() || isDue && !self.rotatesClocks {
@@ -105,7 +107,7 @@ extension Node {
             self.clocks.rotation = rotation
         }
         guard isDue else { return }
-        // The first round comes when peers have had the time to speak.
+        // Skip the first check, because the peers have not had time to report yet.
         let isFirst = self.clocks.tellAt == .start
         self.clocks.tellAt = self.now.instant.advanced(by: Self.clocksInterval)
         if isFirst { return }

@@ -2,13 +2,15 @@ package import GyreBase
 package import GyreCausality
 package import GyreMessages
 
-/// What time it is in the cluster, whatever the clock of one machine shows.
+/// The cluster time, which does not depend on any single machine's clock.
 ///
-/// Nodes tell each other what their wall clocks show. What lies in the middle is the time by which values expire; and by which versions
-/// are dated, on top of it by a hybrid clock, so that no date is earlier than one that this node has heard of. Of two clocks in the middle
-/// the later one dates, on all nodes alike. What was heard of a node stays known while that is down. A value inside the node.
+/// Nodes report their wall clocks to each other, and the median decides when values expire. Version timestamps come
+/// from a hybrid clock on top of the median, so a new timestamp is never earlier than one that this node has seen. With
+/// an even number of clocks, all nodes use the later of the two middle ones for timestamps. A node's reading is kept
+/// while that node is down.
 ///
-/// The voters are the members of the ring. The time is confirmed only when a majority of their clocks vouches for it (`Agreement`).
+/// The voters are the members of the ring. The time is confirmed only if a majority of their clocks agree with it
+/// (`Agreement`).
 package struct ClusterClock: Sendable {
     /// How far the cluster's time can be trusted.
     package enum Agreement: Hashable, Sendable {
@@ -33,58 +35,59 @@ package struct ClusterClock: Sendable {
     /// What is known of one machine's wall clock.
     private struct Reading {
         let node: NodeID
-        /// What it showed when this node's monotonic clock was at its start, in milliseconds: the same until somebody sets it.
+        /// The clock's value at the zero point of this node's monotonic clock, in milliseconds. It stays constant
+        /// unless the clock is set.
         var origin: Int64
-        /// When the machine last reported its clock, to this node or to the peer that passed the reading on. It is counted in
-        /// milliseconds of this node's monotonic clock, and is negative for a report from before this node started.
+        /// When the machine last reported its clock, to this node or to the peer that passed the reading on. It is
+        /// counted in milliseconds of this node's monotonic clock, and is negative for a report from before this node
+        /// started.
         var reportedAt: Int64 = 0
         /// Whether the machine has reported its clock over a connection that is still open.
         var isConnected = true
-        /// Whether it differs from the others by so much that the operator was told.
+        /// Whether the clock is currently reported to the operator as wrong.
         var isOff = false
         /// Whether a report with an unmeasurable delay has just set the reading back by a second or more.
         var isInDoubt = false
     }
 
-    /// What this clock says of another one.
+    /// The offset of one node's clock from the cluster time.
     package struct Difference: Hashable, Sendable {
-        /// Whose clock it is.
         package let node: NodeID
-        /// How far it is ahead of the cluster's; negative when it is behind; nil when it agrees again.
+        /// Positive if the clock is ahead, negative if it is behind, and nil if it agrees again.
         package let milliseconds: Int64?
 
-        /// Says of whose clock how far it is off.
         package init(node: NodeID, milliseconds: Int64?) {
             self.node = node
             self.milliseconds = milliseconds
         }
     }
 
-    /// From this difference on an operator is told, in milliseconds.
+    /// A clock that is off by more than this many milliseconds is reported to the operator.
     package static let differenceMax: Int64 = 1_000
-    /// This node's clock was set when it is off by this much at once; a clock that is only read seems to jump by a millisecond.
+    /// A jump of at least this many milliseconds means that the local clock was set. Reading a clock can by itself
+    /// cause an apparent jump of one millisecond.
     private static let jumpLeast: Int64 = 20
-    /// A report that is further behind its reading causes a probe, in milliseconds.
+    /// A report that is more than this many milliseconds behind the stored reading causes a probe.
     private static let lagMax: Int64 = 100
 
-    /// Clocks that are at most this far apart agree, in milliseconds. It is twice the interval between reports, so that a node
-    /// which was paused does not mistake a report that waited in its socket for a wrong clock.
+    /// Clocks that are at most this far apart agree, in milliseconds. It is twice the interval between reports, so that
+    /// a node which was paused does not mistake a report that waited in its socket for a wrong clock.
     package static let tolerance: Int64 = 10_000
 
-    /// Whether a majority vouches for the time.
+    /// Whether a majority of the voters confirms the time.
     package private(set) var agreement = Agreement.unconfirmed
     private var voters: [NodeID] = []
     /// This node's own reading comes first.
     private var readings: [Reading]
-    /// What the cluster's clocks showed when this node's monotonic clock was at its start: the one that values live by, and the one that
-    /// they are dated by.
+    /// The origins (see `Reading.origin`) of the two cluster clocks. `shared` decides expiry, and `dating` is used for
+    /// timestamps.
     private var shared: Int64
     private var dating: Int64
     private var hybrid = HybridClock()
-    /// Whether the own clock was set since its peers were told what it shows.
+    /// Whether the local clock was set since it was last reported to the peers.
     package private(set) var wasSet = false
 
-    /// A node that has not heard of anybody goes by its own clock.
+    /// Starts with only the local clock, which is the cluster time until peers report.
     package init(of node: NodeID, at now: Now) {
         let origin = Self.origin(of: now.wall, at: now)
         self.readings = [Reading(node: node, origin: origin)]
@@ -94,17 +97,17 @@ package struct ClusterClock: Sendable {
 
     private static func uptime(at now: Now) -> Int64 { now.instant.since(.start).wholeMilliseconds }
 
-    /// What a clock that shows `wall` now showed when this node's monotonic clock was at its start.
+    /// The origin of a clock that now shows `wall`: its value at the zero point of this node's monotonic clock.
     static func origin(of wall: WallTime, at now: Now) -> Int64 {
         Int64(min(wall.milliseconds, HybridTime.millisecondsMax)) - Self.uptime(at: now)
     }
 
-    /// What the clock with that origin shows now.
+    /// The current time of the clock with this origin.
     static func wall(_ origin: Int64, at now: Now) -> WallTime {
         WallTime(milliseconds: UInt64(max(0, origin + Self.uptime(at: now))))
     }
 
-    /// Both clocks as the node goes by them: its own monotonic one, and the cluster's time in the place of its own wall clock.
+    /// Updates the reading of the local clock, and returns `now` with its wall time replaced by the cluster time.
     package mutating func read(_ now: Now) -> Now {
         let origin = Self.origin(of: now.wall, at: now)
         if abs(origin - self.readings[0].origin) >= Self.jumpLeast {
@@ -115,7 +118,7 @@ package struct ClusterClock: Sendable {
         return self.corrected(now)
     }
 
-    /// The same without taking note of anything.
+    /// Returns `now` with its wall time replaced by the cluster time, without updating any reading.
     package func corrected(_ now: Now) -> Now {
         let difference = self.shared - self.readings[0].origin
         if difference == 0 { return now }
@@ -125,12 +128,12 @@ package struct ClusterClock: Sendable {
 
     // MARK: - Dates
 
-    /// The date of a version that is written now; `now` is what `read` gave.
+    /// Returns the timestamp for a new version. `now` must be the result of `read`.
     package mutating func date(at now: Now) -> HybridTime { self.hybrid.tick(at: self.forDates(now)) }
 
     var latestDate: HybridTime { self.hybrid.last }
 
-    /// Somebody has dated something: what is written here from now on is later.
+    /// Advances the hybrid clock, so that all future timestamps are later than `date`.
     package mutating func observe(_ date: HybridTime, at now: Now) {
         self.hybrid.observe(date, at: self.forDates(now))
     }
@@ -143,7 +146,7 @@ package struct ClusterClock: Sendable {
 
     // MARK: - Other nodes
 
-    /// What this node's own wall clock shows, and the latest date it knows: what its peers are told.
+    /// The contents of a clock report: the local wall time and the latest known timestamp.
     package func told(at now: Now) -> (wall: WallTime, hybrid: HybridTime) {
         (Self.wall(self.readings[0].origin, at: now), self.hybrid.last)
     }
@@ -196,8 +199,8 @@ package struct ClusterClock: Sendable {
         return (jump, needsProbe)
     }
 
-    /// The origin of a reading after a report. Any report can raise it, but only a round trip lowers it by more than the
-    /// millisecond that allows for drift.
+    /// The origin of a reading after a report. Any report can raise it, but only a round trip lowers it by more than
+    /// the millisecond that allows for drift.
     private static func adjusted(_ known: Int64, toward reported: Int64, delay: Delay) -> Int64 {
         switch delay {
         case .atMost(let span): max(reported, min(known, reported + span.wholeMilliseconds))
@@ -206,9 +209,9 @@ package struct ClusterClock: Sendable {
         }
     }
 
-    /// Takes over a reading that a peer has passed on, unless this node has one that is about as recent. Without that margin,
+    /// Adopts a reading that a peer has relayed, unless this node has one that is about as recent. Without that margin,
     /// two nodes would pass one reading back and forth, and it would fall behind by the network latency each time.
-    /// Returns whether that peer should be probed.
+    /// Returns whether the peer should be probed.
     private mutating func adopt(_ other: ClockReading, delay: Delay, at now: Now) -> Bool {
         var reportedAt = Self.uptime(at: now) - Int64(min(other.ageMilliseconds, HybridTime.millisecondsMax))
         let index = self.readings.firstIndex { $0.node == other.node }
@@ -251,7 +254,7 @@ package struct ClusterClock: Sendable {
     private mutating func settle() {
         let sorted = self.readings.map(\.origin).sorted()
         let (low, high) = (sorted[(sorted.count - 1) / 2], sorted[sorted.count / 2])
-        // Where nobody can say which of two is right, each goes by its own, as it would alone. Dates must not depend on whom one asks.
+        // Between two middle clocks, expiry follows the local clock. Timestamps use the later one on every node.
         self.shared = min(max(self.readings[0].origin, low), high)
         self.dating = high
         if let median = self.boundsOfMedian, median.upperBound - median.lowerBound <= Self.tolerance {
@@ -276,15 +279,16 @@ package struct ClusterClock: Sendable {
 
     // MARK: - Operators
 
-    /// How far this node's own clock is ahead of the cluster's, in milliseconds; negative when it is behind.
+    /// How many milliseconds the local clock is ahead of the cluster time. It is negative if the clock is behind.
     package var localDifference: Int64 { self.readings[0].origin - self.dating }
 
-    /// The clocks that differ from the cluster's by more than a second since this was last asked, and those that no longer do.
+    /// Returns the clocks that have begun or ceased to differ from the cluster time by more than a second since the
+    /// last call.
     package mutating func newDifferences() -> [Difference] {
         var news: [Difference] = []
         for index in self.readings.indices {
             let ahead = self.readings[index].origin - self.dating
-            // Half of it ends the matter, so that a clock at the limit is not told of again and again.
+            // The warning clears at half the limit, so that a clock near the limit is not reported repeatedly.
             let isOff = abs(ahead) > (self.readings[index].isOff ? Self.differenceMax / 2 : Self.differenceMax)
             guard isOff != self.readings[index].isOff, !(isOff && self.readings[index].isInDoubt) else { continue }
             self.readings[index].isOff = isOff

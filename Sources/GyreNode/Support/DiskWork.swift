@@ -6,19 +6,20 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// What the disk was asked for besides coordinated puts and gets, and so what becomes of its answer.
+/// The purpose of a disk request other than a coordinated put or get. It determines how the reply is handled.
 enum DiskWork {
-    /// Merging a record for its coordinator; `bytes` are its own.
+    /// Merging a record for its coordinator. `bytes` is the size of the record.
     case merge(from: NodeID, tag: UInt64, name: ObjectName, bytes: Int)
-    /// The same for a proposal or a confirmation, whose answer says whether its ballot was accepted.
+    /// Merging a proposal or a confirmation. The reply says whether its ballot was accepted.
     case proposal(from: NodeID, tag: UInt64, name: ObjectName, bytes: Int)
     /// Leasing ballots.
     case ballotLease(ceiling: UInt64)
-    /// Reading for another coordinator. `promised` is from before the read, which may miss a write that ends a promise.
+    /// Reading for another coordinator. `promised` is captured before the read, because the read may miss a write that
+    /// ends the promise.
     case fetch(from: NodeID, tag: UInt64, name: ObjectName, promised: WriteBallot)
-    /// Merging what a read found to be newer elsewhere.
+    /// Merging a newer record that a read found on another replica.
     case readRepair(ObjectName)
-    /// Reading what an owner lacks of a journal.
+    /// Reading the journal entries that an owner lacks.
     indirect case catchUp(JournalLag, put: UInt64, after: JournalMark?)
     /// Replacing a corrupt record.
     case heal(ObjectName)
@@ -26,15 +27,15 @@ enum DiskWork {
     case lease
     /// Storing a new author ID.
     case author
-    /// Writing down what the next life wants to know; nobody waits for it.
+    /// Storing state for the next incarnation. The reply is ignored.
     case note
-    /// Finding out whether the disk answers at all.
+    /// Checking whether the disk responds.
     case check
-    /// The disk's figures, for all who asked for the node's status before the look began.
+    /// Querying the disk's statistics for the status requests that arrived before the query began.
     case figures
-    /// Part of an `InspectOperation`: the object, or the hint for a target.
+    /// Reading the object, or its hint for `target`, for an `InspectOperation`.
     case inspect(UInt64, target: NodeID?)
-    /// A page of objects for the coordinator of a listing; behind `rest` there are leaves that this look left out.
+    /// Reading a page of objects for the coordinator of a listing. The leaves that this read omits begin at `rest`.
     case list(from: NodeID, tag: UInt64, ListQuestion, countMax: Int, rest: ListPosition?)
     case hint(HintWork)
     case fallback(FallbackWork)
@@ -45,7 +46,7 @@ enum DiskWork {
     /// Listing the keys that have expired, in order to take them out of the counts.
     case expiredCounts
     case buckets(BucketWork)
-    /// Storing the records about strict keys, and the client that waits for it.
+    /// Storing the strictness records for the client that waits for the result.
     case strictness(ReplyTarget)
     case access(AccessWork)
     case ring(RingWork)
@@ -72,7 +73,7 @@ enum FallbackWork {
     case fetch(from: NodeID, tag: UInt64)
 }
 
-/// Comparisons that this node leads, by the tag of the exchange.
+/// The storage requests of exchanges that this node leads, identified by the exchange's tag.
 enum ExchangeWork {
     case list(UInt64)
     /// Reading a record to be sent.
@@ -81,7 +82,7 @@ enum ExchangeWork {
     case merge(UInt64, ObjectName, sent: RecordDigest)
 }
 
-/// Comparisons that other nodes lead; reads and merges by the tag of the `ServedExchange`.
+/// The storage requests of exchanges that other nodes lead. Reads and merges carry the tag of the `ServedExchange`.
 enum ServedWork {
     case list(ExchangeAsker, isWhole: Bool)
     case read(UInt64, place: Int)
@@ -107,39 +108,39 @@ enum ExpiryWork {
     case notice
 }
 
-/// Properties of buckets on their way to the disk.
+/// The storage requests for bucket properties.
 enum BucketWork {
     /// A client's change.
     case change(ReplyTarget, BucketRecord)
-    /// What peers told.
+    /// Changes received from peers.
     case learned
 }
 
-/// Users and permissions on their way to the disk.
+/// The storage requests for users and permissions.
 enum AccessWork {
     /// A client's change.
     case change(ReplyTarget, AccessRecord)
-    /// What peers told.
+    /// Changes received from peers.
     case learned
 }
 
-/// The ring.
+/// The storage requests of ring changes.
 enum RingWork {
-    /// The ring state on its way to the disk. With `isNews`, all peers are told once it is stored.
+    /// Storing the ring state. If `isNews` is true, the state is sent to all peers once it is stored.
     case kept(RingState, isNews: Bool)
-    /// A page of a partition that is being removed here, and its removal.
+    /// Listing a page of a partition that this node is removing. `remove` then removes its objects.
     case listForRemoval(partition: Int)
     case remove(partition: Int, [(name: ObjectName, digest: RecordDigest?)])
 }
 
 extension Node {
-    /// How long background work waits before it repeats a scan that has met damage.
+    /// How long background work waits before it retries a scan that found damaged data.
     static let failedScanDelay = TimeSpan.seconds(1)
 
-    /// The tag under which the disk is asked to do `work`.
+    /// Registers `work` and returns the tag for its storage request.
     mutating func diskTag(_ work: DiskWork) -> StorageTag { StorageTag(rawValue: self.diskWork.insert(work)) }
 
-    /// The disk has answered.
+    /// Passes the disk's reply to the handler of its `DiskWork`.
     mutating func onDiskWork(_ tag: UInt64, _ outcome: StorageOutcome) {
         guard let index = self.diskWork.index(of: tag) else { return }
         switch self.diskWork.remove(index) {

@@ -1,6 +1,7 @@
-/// A rule about a node's state that does not hold. It always indicates a bug in the node.
+/// A violated invariant of a node's state. It always indicates a bug in the node.
 package struct InvariantViolation: Error, Equatable, CustomStringConvertible {
-    /// The checks run after every simulated step, so they examine individual keys only while there are at most this many.
+    /// The checks run after every simulated step, so they examine individual keys only while there are at most this
+    /// many.
     static let scanMax = 64
 
     /// What is wrong.

@@ -4,7 +4,7 @@ import GyreMessages
 
 /// The link between the node and its membership.
 extension Node {
-    /// Lets membership take an input in and carries its effects over into the node's own.
+    /// Runs `body` on the membership state machine, and applies the resulting effects to the node.
     mutating func withMembership(_ body: (inout Membership, Instant, inout [MembershipEffect]) -> Void) {
         self.membershipEffects.removeAll(keepingCapacity: true)
         body(&self.membership, self.now.instant, &self.membershipEffects)
@@ -19,9 +19,9 @@ extension Node {
                 haveRecordsChanged = true
                 self.event(.member(node, new))
                 if new == .dead { self.peers.quiet.forget(node) }
-                // What it has not sent to other regions lies on the other owners.
+                // The writes that the dead node has not sent to other regions must come from the other owners.
                 if new == .dead, old != nil { self.noteLoss() }
-                // One that stops says so, is never suspected, and still answers what it has done.
+                // A node that shuts down announces it and is never suspected. It still answers its requests.
                 if old == .suspect, new == .dead { dead.append(node) }
             case .ringChanged: ringChanged = true
             case .becameNormal: self.event(.normal)
@@ -39,12 +39,12 @@ extension Node {
         }
         if haveRecordsChanged { dead += self.readMemberHealth() }
         self.noteReachable()
-        // What waits for a node that is silent on an open connection would wait for its whole deadline.
+        // The connection is still open, so requests to the dead node would otherwise wait until their deadline.
         for node in dead where self.peers.connected.contains(node) { self.giveUpOn(node) }
         if ringChanged { self.onMembersChanged() }
     }
 
-    /// Finds out anew who can be asked.
+    /// Recomputes the set of reachable peers.
     mutating func noteReachable() {
         let earlier = self.peers.reachable
         self.peers.reachable =
@@ -57,7 +57,7 @@ extension Node {
         self.renewClocks(atPeersMissingFrom: earlier)
     }
 
-    /// The identity whose place this node has taken is no longer needed by anybody.
+    /// Retires the member that this node has replaced, whose identity is no longer needed.
     mutating func retireReplaced() {
         self.withMembership { membership, now, out in
             membership.retireReplaced(at: now, into: &out)

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMembership
 import GyreRing
 
-/// What the Redis layer needs to send a message only to the nodes that it concerns.
+/// Queries that let the Redis layer send a message only to the nodes that need it.
 extension Node {
     /// The owners of a key that can be reached. While the ring changes, these are the owners in both rings.
     package func reachableOwners(of name: ObjectName) -> [NodeID] {

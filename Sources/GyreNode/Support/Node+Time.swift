@@ -3,22 +3,25 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// What a node may do with the cluster's time, depending on how many clocks vouch for it (docs/internals/causality.md).
+/// Decides what a node may do with the cluster time, depending on how many clocks confirm it
+/// (docs/internals/causality.md).
 ///
-/// An expired value is hidden from reads, and the next write replaces it. So a wrong clock destroys data as soon as it judges a TTL.
+/// An expired value is hidden from reads, and the next write replaces it. A wrong clock therefore destroys data as soon
+/// as it is used to check a TTL.
 extension Node {
-    /// How long after its start a node holds back requests that depend on the time while it waits for the clocks of its peers.
+    /// How long after startup a node delays time-dependent requests while it waits for its peers' clock reports.
     static let clockLearningPeriod = TimeSpan.seconds(1)
 
-    /// What the cluster's clocks show when this node's own ones show `now`.
+    /// Converts the local time `now` to cluster time.
     package mutating func clusterTime(at now: Now) -> WallTime { self.clocks.cluster.corrected(now).wall }
 
-    /// The time by which expired data may be removed from disk, when this node's own clocks show `now`.
+    /// The time up to which expired data may be removed from disk, given the local time `now`.
     package mutating func removalTime(at now: Now) -> WallTime {
         self.removalTime(inCluster: self.clocks.cluster.corrected(now))
     }
 
-    /// The earliest time of this cluster and all linked regions. It is zero, which removes nothing, while any of them is unknown.
+    /// The earliest time of this cluster and all linked regions. It is zero, which removes nothing, while any of them
+    /// is unknown.
     func removalTime(inCluster now: Now) -> WallTime {
         guard self.clocks.cluster.agreement == .confirmed else { return WallTime(milliseconds: 0) }
         var earliest = now.wall
@@ -39,8 +42,8 @@ extension Node {
         instant < self.clocks.learnsUntil && self.clocks.cluster.agreement == .unconfirmed
     }
 
-    /// Holds a request back until the time is learned, and returns whether it did. Only requests with a small quorum get here,
-    /// since a peer does not count toward a quorum before it has reported its clock.
+    /// Delays a request until the cluster time is known, and returns whether it did. Only requests with a small quorum
+    /// get here, because a peer does not count toward a quorum before it has reported its clock.
     mutating func waitsForTime(_ request: ClientRequest, _ target: ReplyTarget, deadline: Instant) -> Bool {
         guard self.isLearningTime(at: self.now.instant), self.early.count < EarlyRequest.countMax else { return false }
         if case .write(let write) = request, !self.setsExpiry(write) { return false }
@@ -56,7 +59,8 @@ extension Node {
         return (put.timeToLiveMilliseconds ?? standard ?? PutRequest.forever) != PutRequest.forever
     }
 
-    /// Whether the time decides what a record shows. End marks and retired versions are over by any clock.
+    /// Whether the visible content of a record depends on the time. End marks and retired versions count as ended at
+    /// any time.
     static func dependsOnTime(_ record: ByteBuffer) -> Bool {
         // A record that cannot be decoded is reported as corrupt by the caller.
         guard let siblings = try? Siblings(encoded: record) else { return false }
@@ -70,7 +74,7 @@ extension Node {
         self.event(.clocksDisagree(self.clocks.isDisputeReported))
     }
 
-    /// What `gyre status` is told about the agreement of the clocks.
+    /// The counters with which `gyre status` shows the agreement of the clocks.
     var timeCounters: [StatusReport.Counter] {
         var dispute: UInt64 = 0
         if case .disputed(let milliseconds) = self.clocks.cluster.agreement { dispute = UInt64(milliseconds) }

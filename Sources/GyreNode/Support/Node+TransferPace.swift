@@ -2,7 +2,7 @@ import GyreBase
 import GyreMessages
 
 extension Node {
-    /// How fast this node would move data.
+    /// The rates at which this node would transfer data during a ring change.
     var transferPace: TransferPace {
         let options = self.options.ringChange
         var pace = TransferPace()
@@ -11,7 +11,7 @@ extension Node {
         pace.keysShared = UInt64(clamping: options.fetchRateOfSeveral) * percent / 100
         pace.isPerNode = true
         pace.bytes = UInt64(clamping: self.options.exchange.bytesPerSecond) * percent / 100
-        // Each handover takes one step a tick.
+        // Each handover takes one step per tick.
         let ticks = TimeSpan.seconds(1).nanoseconds / max(1, self.options.tickInterval.nanoseconds)
         pace.handoverSteps = UInt64(clamping: ticks * Int64(options.handoversMax))
         pace.pageKeys = UInt64(clamping: options.removeMax)

@@ -3,30 +3,30 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-// Small parts of a node's state.
+// Small groups of fields that `Node` stores.
 
-/// Who can be asked.
+/// The connectivity and responsiveness of the node's peers.
 struct Peers {
-    /// Members that are alive, connected and heard of, sorted; this node is always one of them.
+    /// The sorted members that are alive, connected and have sent a first message. This node is always included.
     var reachable: [NodeID]
     var connected: [NodeID] = []
-    /// Connected peers that have never said anything.
+    /// Connected peers that have not sent their first message yet.
     var unheard: [NodeID] = []
     var latencies = PeerLatencies()
     var quiet = QuietPeers()
     var watch = PeerWatch()
     var probeCount: UInt32 = 0
-    /// Peers that report a fault and are asked last, and those of them that are not asked at all.
+    /// Peers that report a fault and are therefore asked last. Those that are also in `stalled` are not asked at all.
     var degraded: [NodeID] = []
     var stalled: [NodeID] = []
 
     init(reachable: [NodeID]) { self.reachable = reachable }
 }
 
-/// What time it is.
+/// The cluster clock and the state of the clock reports.
 struct Clocks {
     var cluster: ClusterClock
-    /// When peers are told next what the own one shows.
+    /// When the next periodic clock report is due.
     var tellAt = Instant.start
     /// In a large cluster, which peers get the next report, and when.
     var rotation: Rotation?
@@ -37,7 +37,7 @@ struct Clocks {
     var probes: [NodeID: Instant] = [:]
     var watch: ClockWatch
     var lastTick = Instant.start
-    /// Until then, requests that depend on the time wait for the clocks of peers.
+    /// Until this instant, time-dependent requests wait for the peers' clock reports.
     let learnsUntil: Instant
     /// Whether the operator was last told that the clocks disagree.
     var isDisputeReported = false
@@ -49,29 +49,29 @@ struct Clocks {
     }
 }
 
-/// Requests for the status, which wait for the figures of the disk.
+/// The status requests that wait for the disk's statistics.
 struct StatusQueue {
-    /// Those that arrived after the disk was asked, and wait for the next look.
+    /// The requests that arrived during the current disk query, and wait for the next one.
     var askers: [ReplyTarget] = []
-    /// Those that wait for the look in progress.
+    /// The requests that wait for the current disk query.
     var served: [ReplyTarget] = []
-    /// When the look in progress began.
+    /// When the current disk query began.
     var lookingSince: Instant?
 }
 
-/// What is left on the disk, once that is known, and whether puts are refused for it.
+/// The free space on the disk, once it is known, and whether the disk is too full for puts.
 struct DiskSpace {
     var room: DiskRoom?
     var isFull = false
     /// Whether the store is known to have a damaged file.
     var isDamaged = false
-    /// What is left while the disk is full; nil while it is not.
+    /// The remaining space if the disk is full, and otherwise nil.
     var roomIfFull: DiskRoom? { self.isFull ? self.room : nil }
 
-    /// Whether the records of a transaction fit, also where the disk is not full yet.
+    /// Whether the records of a transaction fit. This is checked even if the disk is not full yet.
     func fits(transaction records: [NamedRecord]) -> Bool { self.room?.fits(transaction: records) ?? true }
 
-    /// Whether the node lacks the room to coordinate a request.
+    /// Whether the disk is too full for this node to coordinate `request`.
     func refuses(_ request: ClientRequest) -> Bool {
         guard let room = self.roomIfFull, request.isPut else { return false }
         return !room.coordinates(request.diskNeed, bytes: request.valueBytes)
@@ -79,13 +79,14 @@ struct DiskSpace {
 }
 
 extension DiskRoom {
-    /// For a moment they are on the disk three times: the prepared entry in the log and in a table, and the records themselves.
+    /// Whether a transaction's records fit. They briefly need three times their size: the prepared entry in the log,
+    /// the same entry in a table, and the records themselves.
     func fits(transaction records: [NamedRecord]) -> Bool {
         let bytes = records.reduce(0) { $0 + $1.record.readableBytes }
         return 3 * bytes <= self.freeBytes || records.allSatisfy { Siblings.isEnded($0.record) }
     }
 
-    /// Whether this full disk takes copies of records. What is deleted always fits, since compaction frees its room.
+    /// Whether this full disk accepts copies of `records`. Deletes always fit, because compaction then frees space.
     func takes(_ records: [ByteBuffer], _ need: DiskNeed) -> Bool {
         let living = records.filter { !Siblings.isEnded($0) }
         return living.isEmpty || self.takesCopy(need, bytes: living.reduce(0) { $0 + $1.readableBytes })

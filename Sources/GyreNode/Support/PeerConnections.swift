@@ -1,7 +1,7 @@
 import GyreBase
 import GyreMembership
 
-/// Connections to peers that open and close.
+/// Handles the opening and closing of connections to peers.
 extension Node {
     mutating func onPeerUp(_ node: NodeID, _ address: PeerAddress, random: inout SeededRandom) {
         if self.peers.connected.contains(node) {

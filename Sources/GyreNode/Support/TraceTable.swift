@@ -1,12 +1,12 @@
 import GyreBase
 import GyreMessages
 
-/// The traces that operations in flight belong to, by the operation's tag.
+/// The trace contexts of the operations in flight, by tag.
 ///
-/// Empty while nobody traces anything, and then it costs one comparison a step. Bounded: above `countMax` operations a further one
-/// goes on without telling other nodes of its trace. A value inside the node.
+/// The table is empty while no request is traced, and then costs one comparison per step. Beyond `countMax` traced
+/// operations, further ones run without propagating their trace to other nodes.
 struct TraceTable {
-    /// Traced operations in flight whose trace other nodes are told of, at most.
+    /// The maximum number of operations in flight whose trace is propagated to other nodes.
     static let countMax = 1_024
 
     /// The trace of the input that is being handled.
@@ -18,14 +18,14 @@ struct TraceTable {
     /// Whether no operation has a trace.
     var isEmpty: Bool { self.tags.isEmpty }
 
-    /// The operation with `tag` follows from the input that is being handled.
+    /// Associates the operation that has `tag` with the trace of the current input, if any.
     mutating func keep(_ tag: UInt64) {
         guard let incoming = self.incoming, self.tags.count < Self.countMax else { return }
         self.tags.append(tag)
         self.contexts[tag] = incoming
     }
 
-    /// Forgets all but `tags`, which it knows.
+    /// Removes all operations except `tags`, which must be in the table.
     mutating func retain(_ tags: [UInt64]) {
         guard tags.count < self.tags.count else { return }
         var kept: [UInt64: TraceContext] = [:]
@@ -34,7 +34,7 @@ struct TraceTable {
         self.contexts = kept
     }
 
-    /// Puts the trace of its operation around each question to a peer among the effects from `first` on.
+    /// Wraps each request to a peer in its operation's trace context, for the effects from index `first` onward.
     func mark(_ effects: inout [NodeEffect], from first: Int) {
         for index in first..<effects.count {
             guard case .send(let node, let message) = effects[index], let tag = message.tracedTag,
