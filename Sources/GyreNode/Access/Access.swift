@@ -5,47 +5,47 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// What a node holds of users and permissions.
+/// A node's state for users and permissions.
 struct AccessState {
     var spread: GossipedTable<AccessTable>
-    /// Changes that wait until every member has noted that there is no way back.
+    /// Changes that wait until every member has adopted the format that they need.
     var waiting: [WaitingAccess] = []
 
-    /// What the disk remembers.
+    /// Starts with the table that was read from the disk.
     init(_ table: AccessTable) { self.spread = GossipedTable(table) }
 }
 
-/// A change of users that came before it may be written.
+/// An access change that waits for the members to adopt its format.
 struct WaitingAccess {
-    /// The most that wait.
+    /// The maximum number of waiting changes.
     static let countMax = 64
 
     let request: AccessRequest
     let target: ReplyTarget
-    /// When it is answered in any case, a little before its client gives up.
+    /// When the request fails if it is still waiting, shortly before its client times out.
     let deadline: Instant
 }
 
-/// What is to be written for a change.
+/// A validated access change that is ready to be stored.
 private enum AccessChange {
     case mode(AccessModeRecord)
-    /// `takesAway` when it must beat whatever was given elsewhere at the same time.
+    /// `takesAway` is true if the change revokes rights, and must therefore win over concurrent grants on other nodes.
     case user(UserName, UserRights, takesAway: Bool)
 
-    /// The oldest format that has it.
+    /// The oldest format that can store the change.
     var format: FormatVersion {
         if case .user(_, let rights, _) = self, !rights.rules.isEmpty { .rules } else { .access }
     }
 }
 
-/// Users and permissions: what operators ask and change, and how the changes reach every node (docs/internals/access.md).
+/// Handles requests for users and permissions, and spreads changes to all nodes (docs/internals/access.md).
 ///
-/// The node answers whoever asks. Whether somebody may ask, the connection finds out before, by `accessTable`.
+/// The node does not authorize these requests. The connection checks them against `accessTable` first.
 extension Node {
-    /// Who may do what, as this node knows it.
+    /// The users and permissions that are in force on this node.
     package var accessTable: AccessTable { self.access.spread.table }
 
-    /// Answers what somebody asks about users. Nothing is forwarded, as every node knows all of them.
+    /// Handles a request about users or the access mode. It is never forwarded, because every node has the whole table.
     mutating func onAccess(_ request: AccessRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         let table = self.access.spread.table
         switch request {
@@ -58,7 +58,7 @@ extension Node {
         }
     }
 
-    /// Answers with the mode, and with one user if it is there.
+    /// Answers with the access mode, and with the user `name` if it exists.
     private mutating func answerAccess(_ target: ReplyTarget, _ name: UserName? = nil) {
         let table = self.access.spread.table
         let user = name.flatMap { name in table.rights(of: name).map { UserReport(name, $0) } }
@@ -68,7 +68,7 @@ extension Node {
     // MARK: - A change
 
     private mutating func changeAccess(_ request: AccessRequest, _ target: ReplyTarget, until deadline: Instant) {
-        // A node on its way out would have nobody left to tell.
+        // A node that is stopping or leaving might not be able to spread the change.
         if self.draining || self.ring.members.isEmpty || self.isBanned || self.isOut {
             return self.answer(target, .failed(.notMember))
         }
@@ -79,9 +79,9 @@ extension Node {
         do { change = try self.planned(request) } catch {
             return self.answer(target, .failed(.badRequest(error.reason)))
         }
-        // Nothing to do, and what there is may be told: the disk has it.
+        // The requested state is already durable, so it can be reported at once.
         guard let change else { return self.answerChanged(request, target) }
-        // Where there are records of this form already, nobody is waited for: what is taken away must be taken away now.
+        // If the table already uses this format, do not wait for other members: a revocation must take effect now.
         guard self.access.spread.staged.format ?? .first >= change.format || self.tryToAdopt(change.format) else {
             return self.letAccessWait(request, target, for: change.format, until: deadline)
         }
@@ -100,7 +100,7 @@ extension Node {
         self.answerAccess(target)
     }
 
-    /// What is to be written, or why that cannot be; nil when the disk has it already.
+    /// Validates a request and returns the change to store, or nil if the requested state is already durable.
     private func planned(_ request: AccessRequest) throws(UserChangeError) -> AccessChange? {
         let staged = self.access.spread.staged
         let isKept = self.access.spread.keepsInFlight == 0
@@ -139,7 +139,7 @@ extension Node {
         }
     }
 
-    /// With access on, somebody must be left who can change users.
+    /// Refuses a change that would leave no administrator while authentication is on.
     private func checkAdministrator(
         _ name: UserName, _ known: UserRights?, becomes rights: UserRights
     ) throws(UserChangeError) {
@@ -186,7 +186,7 @@ extension Node {
         return takesAway
     }
 
-    /// The record that keeps a change; nil when none can be made now.
+    /// Builds the record for a change, or returns nil if that is not possible now.
     private mutating func record(of change: AccessChange) -> AccessRecord? {
         switch change {
         case .mode(let record): return .mode(record)
@@ -200,14 +200,15 @@ extension Node {
     }
 
     private mutating func keepAccess(_ work: AccessWork) {
-        // Behind this no program that does not know users, or their rules, opens the disk.
+        // Adopting the format stops older versions, which would ignore users or their rules, from opening the disk.
         let format = self.access.spread.staged.format ?? .access
         self.adopt(format)
         let tag = self.diskTag(.access(work))
         self.store(.keep(tag, document: .access, self.access.spread.staged.document))
     }
 
-    /// The disk has a table. A client's change in it comes into force, every peer that can be reached hears of it, then the client.
+    /// Handles the completed write of the access table. A client's change takes effect, is sent to all reachable peers,
+    /// and is then acknowledged.
     mutating func onAccessKept(_ work: AccessWork) {
         self.access.spread.keepsInFlight -= 1
         guard case .change(let target, let record) = work else { return }
@@ -217,11 +218,11 @@ extension Node {
             self.send(node, .access(.records([record], wantsRest: false)))
         }
         if case .user(let user) = record { self.answerAccess(target, user.name) } else { self.answerAccess(target) }
-        // Last, as it ends the connections of a user that has disabled itself.
+        // This comes after the answer, because it closes the connections of a user that has disabled itself.
         self.reportAccess([record], since: before)
     }
 
-    /// Tells the operator, and the connections, what is different now.
+    /// Reports changes of the mode and of users to the operator and to the connections.
     private mutating func reportAccess(_ records: [AccessRecord], since before: AccessTable) {
         let table = self.access.spread.table
         guard before.hash != table.hash else { return }
@@ -238,8 +239,8 @@ extension Node {
 
     // MARK: - Waiting for the first change
 
-    /// The first change waits until no member can go back to a program that knows no users, or is refused where that takes an operator.
-    /// So does the first rule.
+    /// Delays the first access change, or the first ACL rule, until no member can roll back to a version that would
+    /// ignore it. The change is refused if an operator must act first.
     private mutating func letAccessWait(
         _ request: AccessRequest, _ target: ReplyTarget, for format: FormatVersion, until deadline: Instant
     ) {
@@ -254,7 +255,7 @@ extension Node {
         self.access.waiting.append(WaitingAccess(request: request, target: target, deadline: deadline))
     }
 
-    /// Why no record of that format can be kept yet, for a person; nil when it is a matter of moments.
+    /// Returns an error message if an operator must act before `format` can be adopted, or nil if waiting suffices.
     private func hindrance(to format: FormatVersion) -> String? {
         let members = self.membership.members.filter { $0.state != .removed }
         if let old = members.first(where: { $0.format < format }) {
@@ -273,7 +274,7 @@ extension Node {
         return nil
     }
 
-    /// Takes up the changes that have waited.
+    /// Retries the waiting changes.
     mutating func continueAccess() {
         guard !self.access.waiting.isEmpty else { return }
         let waiting = self.access.waiting
@@ -283,7 +284,7 @@ extension Node {
 
     // MARK: - Gossip
 
-    /// A peer says something about users.
+    /// Handles a peer's gossip about users and the access mode.
     mutating func onAccess(from node: NodeID, _ message: AccessMessage) {
         let before = self.access.spread.table
         let (hasNews, answer) = self.access.spread.take(message, from: node, isOwner: self.isBaseOwner(node))
@@ -292,15 +293,15 @@ extension Node {
         if let answer { self.say(node, .access(answer)) }
     }
 
-    /// A peer can be reached: it may have missed something, or know something. It hears of the mode at once, before it hears who owns what,
-    /// so that a node that is new never takes a request as if there was none.
+    /// Sends the access mode and the table's hash to a newly connected peer. The mode is sent before the ring, so that
+    /// a new node never serves a request without knowing the mode.
     mutating func greetWithAccess(_ node: NodeID) {
         let table = self.access.spread.table
         if let record = table.modeRecord { self.say(node, .access(.records([.mode(record)], wantsRest: false))) }
         if let greeting = self.access.spread.greeting { self.say(node, .access(greeting)) }
     }
 
-    /// Now and then one random peer is told the hash.
+    /// Periodically sends the table's hash to a random peer.
     mutating func gossipAccess(random: inout SeededRandom) {
         guard self.access.spread.mustGossip(at: self.now.instant, every: self.options.spreadInterval),
             let greeting = self.access.spread.greeting, let peer = self.randomPeer(&random)

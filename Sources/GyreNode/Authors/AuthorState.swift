@@ -1,14 +1,14 @@
 package import GyreBase
 
-/// What a node needs to decide when its author ID must change (docs/internals/causality.md).
+/// The state with which a node decides when its author ID must change (docs/internals/causality.md).
 struct AuthorState {
     /// Whether the node has yet to decide if it keeps the author ID that it found on its disk.
     var isUndecided = false
-    /// The ID that the disk records while the node is undecided. No dot has used it.
+    /// The author ID that is stored on disk while the node is undecided. No dot has used it.
     var standby: NodeID?
     /// When the node stops waiting for confirmations.
     var decideAt = Instant.distantFuture
-    /// How many writes of a new author ID the disk has not completed.
+    /// The number of writes of a new author ID that the disk has not completed.
     var unsyncedCount = 0
     /// Whether the author ID or the lease number has yet to be published.
     var mustPublish = false
@@ -18,7 +18,7 @@ struct AuthorState {
     var written = WrittenKeys()
     /// Whether the write that is being admitted must not be delegated again.
     var isTakingBack = false
-    /// The number of entries in the longest context that was written recently, its key, and until when it is reported.
+    /// The longest recently written context: its number of entries, its key's token, and when its warning ends.
     var longContext = (entries: 0, token: Token(rawValue: 0), until: Instant.start)
     private var random: SeededRandom
 
@@ -27,7 +27,7 @@ struct AuthorState {
     /// A random ID for temporary use. An ID that was derived from the disk would be repeated after a rollback.
     mutating func drawTemporary() -> NodeID { NodeID(rawValue: self.random.next() | 1) }
 
-    /// A random ID that has the upper half of the node's ID, so that its dots can be attributed to the node.
+    /// A random ID that shares its upper 32 bits with the node's ID, so that its dots can be attributed to the node.
     mutating func draw(for node: NodeID) -> NodeID {
         NodeID(rawValue: node.rawValue & ~0xFFFF_FFFF | max(1, self.random.next() >> 32))
     }

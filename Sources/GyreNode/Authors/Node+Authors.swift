@@ -6,9 +6,10 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Takes a new author ID whenever the disk may have forgotten a dot of the current one (docs/internals/causality.md).
+/// Switches to a new author ID whenever the disk may have lost a dot of the current one (docs/internals/causality.md).
 extension Node {
-    /// How long after its first contact a node withholds its lease number for members that have not answered.
+    /// How long after its first contact a node withholds its lease number while it waits for members to confirm its
+    /// disk.
     private static let confirmationTimeout = TimeSpan.seconds(1)
 
     /// A new dot under this node's author ID; nil when the lease is used up.
@@ -42,14 +43,14 @@ extension Node {
 
     /// Replaces the author ID on disk before the first lease.
     ///
-    /// That lease can lift a restored disk above the number that other members remember. If the node then stopped
-    /// without a decision, they would confirm the disk at its next start.
+    /// That lease can raise a restored disk's lease number above the one that other members remember. If the node then
+    /// stopped while still undecided, they would wrongly confirm the disk at its next start.
     mutating func storeStandbyAuthor() {
         guard self.authors.isUndecided, !self.diskWitnesses().isEmpty else { return }
         self.authors.standby = self.storeNewAuthor()
     }
 
-    /// Decides about the author ID if that is due, and publishes the result once it is on disk.
+    /// Decides whether to keep the author ID once that is due, and publishes the result when it is on disk.
     mutating func continueAuthor() {
         guard self.authors.mustPublish, self.membership.hasMet else { return }
         if self.authors.isUndecided {
@@ -67,7 +68,8 @@ extension Node {
     }
 
     private mutating func decideAuthor(mayWait: Bool) {
-        // A cluster of one keeps its ID, but stays undecided: its disk may be a copy from before other members joined.
+        // A single-node cluster keeps its ID but stays undecided, because its disk may be a copy from before other
+        // members joined.
         guard self.authors.standby != nil || self.membership.hasMet || self.peers.reachable.count > 1,
             let confirmation = self.membership.confirmation
         else { return }
@@ -80,7 +82,8 @@ extension Node {
         if self.authors.standby.take() != nil { self.store(author: self.dots.author, as: .note) }
     }
 
-    /// The members that share a partition with this node. If there is none, as with N = 1, all other members.
+    /// The members that must confirm the disk: those that share a partition with this node. If there are none, as with
+    /// N = 1, all other members must.
     private func diskWitnesses() -> [NodeID] {
         let me = self.me
         let others = self.membership.members.filter { $0.node != me && $0.state != .removed }.map(\.node)
@@ -96,11 +99,11 @@ extension Node {
 
     // MARK: - Heals
 
-    /// Renews the author ID, unless the corrupt record cannot have had a dot of it.
+    /// Renews the author ID before a heal, unless the corrupt record cannot have contained a dot with that ID.
     ///
-    /// Such a dot may now exist only in a hint, and the context of a later write would cover it.
+    /// Such a dot may now exist only in a hint, and the context of a later write would wrongly cover it.
     mutating func renewAuthor(before heal: HealOperation) {
-        // A write that began after the corruption was found is refused by the disk, but an earlier one may have succeeded.
+        // The disk refuses a write that began after the corruption was found, but an earlier one may have succeeded.
         let mayHaveDot =
             self.authors.written.mayContain(heal.name.token)
             || self.puts.contains { $0.stored == nil && $0.started <= heal.started && $0.name == heal.name }
@@ -109,7 +112,7 @@ extension Node {
         self.authors.written.reset()
     }
 
-    /// Notes a record of a transaction, which may have a dot that this node has sent with its lock.
+    /// Marks the key of a prepared record as written if the record may contain a dot that this node sent with its lock.
     mutating func noteAuthor(ofPrepared one: NamedRecord) {
         guard self.authors.written.isRecording else { return }
         // A record that cannot be decoded counts as written.
@@ -119,7 +122,8 @@ extension Node {
 
     // MARK: - The disk
 
-    /// The disk writes in order, so the new ID is synced no later than the first record that uses it.
+    /// Switches to a new author ID. The disk writes in order, so the ID is synced no later than the first record that
+    /// uses it.
     private mutating func renewAuthor() {
         self.authors.previous = self.dots.author
         if let standby = self.authors.standby.take() {
@@ -150,7 +154,7 @@ extension Node {
 }
 
 extension MemberRecord {
-    /// This record with the lease number and the author ID that the disk has.
+    /// Returns this record with the lease number and the author ID that were recovered from the disk.
     func describing(_ recovered: RecoveredState, holdsFormat: Bool) -> MemberRecord {
         var record = self
         record.holdsFormat = holdsFormat

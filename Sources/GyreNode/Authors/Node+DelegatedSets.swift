@@ -43,8 +43,8 @@ extension Node {
         return true
     }
 
-    /// Notes the outcome of a put that its key's queue may be waiting for. If the put may take effect outside the queue,
-    /// the `SET`s that were refused before it fail, because they could otherwise overwrite it.
+    /// Notes the outcome of a put that its key's queue may be waiting for. If the put may take effect outside the
+    /// queue, the `SET`s that were refused before it fail, because they could otherwise overwrite it.
     mutating func endUnqueuedSet(_ index: Int, mayOvertake: Bool) {
         guard !self.ballots.sets.queues.isEmpty else { return }
         let name = self.puts[index].name

@@ -4,7 +4,7 @@ import GyreMembership
 import GyreMessages
 import GyreStorage
 
-/// Limits the growth of a long context by delegating its writes to an owner whose author ID it already has.
+/// Limits the growth of a long causal context by delegating writes to an owner whose author ID is already in it.
 extension Node {
     /// `gyre status` warns for this long after a write to a key whose context has reached half of the limit.
     private static let longContextWarningSpan = TimeSpan.seconds(600)
@@ -31,7 +31,7 @@ extension Node {
     mutating func delegate(_ put: PutOperation, context: VersionVector) {
         if self.queueForDelegation(put) { return }
         var owners = Array(put.replicas.owners)
-        // An owner forwards a write only if it cannot coordinate it.
+        // Exclude the sender: an owner forwards a write only if it cannot coordinate it.
         if case .peer(let sender, _) = put.target { owners.removeAll { $0 == sender } }
         // At an owner that has not granted its lock, the write could wait for a transaction that waits for that lock.
         if case .lock(let tag) = put.target, let index = self.locks.index(of: tag) {
@@ -49,14 +49,14 @@ extension Node {
             delegate: owner)
     }
 
-    /// Coordinates a write that no preferred owner has accepted.
+    /// Coordinates a write locally, because no preferred owner has accepted its delegation.
     mutating func takeBack(_ request: ClientRequest, _ target: ReplyTarget, deadline: Instant) {
         self.authors.isTakingBack = true
         self.onRequest(request, target, timeout: deadline.since(self.now.instant))
         self.authors.isTakingBack = false
     }
 
-    /// Notes the context of a key that this node writes.
+    /// Records the length of a written context, so that `gyre status` can warn about long ones.
     mutating func noteLength(of context: VersionVector, token: Token) {
         let entries = context.entries.count
         guard entries >= VersionVector.actorsMax / 2,
@@ -65,7 +65,7 @@ extension Node {
         self.authors.longContext = (entries, token, self.now.instant.advanced(by: Self.longContextWarningSpan))
     }
 
-    /// What `gyre status` is told about long contexts.
+    /// The counters with which `gyre status` warns about a long context.
     var longContextCounters: [StatusReport.Counter] {
         guard self.now.instant < self.authors.longContext.until else { return [] }
         let entries = UInt64(self.authors.longContext.entries)

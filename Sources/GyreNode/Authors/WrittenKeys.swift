@@ -1,6 +1,6 @@
 import GyreBase
 
-/// A Bloom filter of keys. Until the first `reset`, it takes no memory and may contain every key.
+/// A Bloom filter of keys. Until the first `reset`, it uses no memory and `mayContain` is true for every key.
 struct WrittenKeys {
     /// The filter takes 2 MiB. With 100,000 keys, about one lookup in 20,000 is a false positive.
     private static let wordCount = 1 << 18

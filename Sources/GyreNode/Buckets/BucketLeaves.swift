@@ -2,9 +2,9 @@ package import GyreBase
 package import GyreMerkle
 package import NIOCore
 
-/// How many living keys a set of buckets has in one leaf, in 32 bits that sort by set and leaf.
+/// The number of live keys that a set of buckets has in one leaf. It is packed into 32 bits that sort by set and leaf.
 struct LeafCount: Hashable, Sendable {
-    /// A count that has come so far says "many" and stays until the leaf is scanned.
+    /// A count saturates at this value, which means "many", and stays there until the leaf is scanned.
     static let countMax = 1_023
 
     let rawValue: UInt32
@@ -16,29 +16,30 @@ struct LeafCount: Hashable, Sendable {
     var set: Int { Int(self.rawValue >> 20) }
     var leaf: Int { Int(self.rawValue >> 10) & 1_023 }
     var count: Int { Int(self.rawValue) & 1_023 }
-    /// Set and leaf.
+    /// The set and the leaf, without the count.
     var place: UInt32 { self.rawValue >> 10 }
 }
 
-/// In which leaves of the hash trees each bucket has living keys, so that a listing looks at those alone
+/// An index of the Merkle leaves in which each bucket has live keys, so that a listing reads only those leaves
 /// (docs/ARCHITECTURE.md).
 ///
-/// It may name a leaf where the bucket has no key any more, but never misses one where it has. It follows changes and scans in the
-/// same order as the trees. What has expired lives until it is collected. Pure value with one owner.
+/// The index may include a leaf in which the bucket no longer has a key, but it never omits a leaf that has one. It
+/// receives changes and scans in the same order as the trees. An expired key counts as live until it is collected.
 package struct BucketLeaves: Sendable {
-    /// The most counts of one partition, 4 bytes each. Above, the buckets with the most leaves there share a set.
+    /// The maximum number of counts per partition, at 4 bytes each. Above it, the buckets that occupy the most leaves
+    /// are merged into one set, `BucketSets.crowd`.
     package static let countsMax = 16_384
     private static let all = MerkleShape.leavesPerPartition
 
     let shape: MerkleShape
     private let countsMax: Int
     var sets = BucketSets()
-    /// By partition: its counts, sorted.
+    /// For each partition, its sorted counts.
     var counts: [[LeafCount]]
-    /// By partition: the first leaf that is not known.
+    /// For each partition, the first leaf that has not been indexed yet.
     var nextLeaves: [Int]
 
-    /// Nothing is known.
+    /// Creates an index in which no leaf has been scanned yet.
     package init(shape: MerkleShape, countsMax: Int = Self.countsMax) {
         self.shape = shape
         self.countsMax = countsMax
@@ -48,7 +49,7 @@ package struct BucketLeaves: Sendable {
 
     // MARK: - Changes
 
-    /// A key came to life or died.
+    /// Records that a key became live or ceased to be live.
     package mutating func onChange(_ name: ObjectName, isLive: Bool) {
         let partition = self.shape.partition(of: name.token)
         let leaf = self.shape.leaf(of: name.token)
@@ -60,18 +61,19 @@ package struct BucketLeaves: Sendable {
         }
     }
 
-    /// The store is new: nothing lives, and that is known of all partitions.
+    /// Marks all partitions as fully indexed and empty, for a new store.
     package mutating func markEmpty() {
         for partition in self.counts.indices { self.clear(partition, nextLeaf: Self.all) }
     }
 
-    /// All objects of a partition were removed.
+    /// Records that all objects of a partition were removed.
     package mutating func markEmpty(_ partition: Int) { self.clear(partition, nextLeaf: self.nextLeaves[partition]) }
 
-    /// The partition is about to be scanned from its first leaf on.
+    /// Resets a partition before it is scanned from its first leaf.
     package mutating func beginBuild(_ partition: Int) { self.clear(partition, nextLeaf: 0) }
 
-    /// A scan of `leaves` found these living objects and no others; told in order with changes, as to `MerkleForest`.
+    /// Replaces the counts of `leaves` with the live objects that a scan found. As with `MerkleForest`, scans and
+    /// changes must be reported in the order in which they happened.
     package mutating func onScanned(_ partition: Int, leaves: Range<Int>, living: [ObjectName]) {
         guard leaves.lowerBound <= self.nextLeaves[partition], leaves.upperBound <= Self.all else { return }
         var places: [UInt32] = []
@@ -105,7 +107,7 @@ package struct BucketLeaves: Sendable {
         self.makeRoom(in: partition)
     }
 
-    // MARK: - Questions
+    // MARK: - Queries
 
     /// The first leaf of `partition` that must still be scanned; nil when all are known.
     package func nextLeaf(of partition: Int) -> Int? {
@@ -113,11 +115,12 @@ package struct BucketLeaves: Sendable {
         return next < Self.all ? next : nil
     }
 
-    /// How many counts are held in all, 4 bytes each.
+    /// The total number of stored counts, at 4 bytes each.
     package var storedCounts: Int { self.counts.reduce(0) { $0 + $1.count } }
 
-    /// Runs of tokens from `first` to `last` outside which `bucket` has no living key, and where to go on behind them: they come from at
-    /// most `leavesMax` leaves, where what is not known yet counts as one.
+    /// Returns the token ranges between `first` and `last` that may contain live keys of `bucket`, and the token at
+    /// which to continue. The ranges cover at most `leavesMax` leaves. The unscanned part of a partition counts as one
+    /// leaf.
     package func runs(
         of bucket: ByteBuffer, from first: Token, through last: Token, leavesMax: Int
     ) -> (runs: [ClosedRange<Token>], next: Token?) {
@@ -143,7 +146,7 @@ package struct BucketLeaves: Sendable {
         return (runs, nil)
     }
 
-    /// The leaves of a partition where a set may have keys, one by one, and then what is not known as a whole.
+    /// Returns one range for each leaf in which `set` may have keys, followed by one range for all unscanned leaves.
     private func leaves(of set: Int, in partition: Int) -> [Range<Int>] {
         var leaves: [Int] = self.run(of: set, in: partition).map { self.counts[partition][$0].leaf }
         if self.sets.isCrowded[set] {
@@ -157,7 +160,7 @@ package struct BucketLeaves: Sendable {
 
     // MARK: - Counts
 
-    /// Where the counts of a set lie.
+    /// The indices of the counts of `set`.
     private func run(of set: Int, in partition: Int) -> Range<Int> {
         let first = self.index(of: LeafCount(set: set, leaf: 0, count: 0).place, in: partition)
         guard first < self.counts[partition].count, self.counts[partition][first].set == set else {
@@ -166,7 +169,7 @@ package struct BucketLeaves: Sendable {
         return first..<self.index(of: LeafCount(set: set, leaf: 0, count: 0).place + 1_024, in: partition)
     }
 
-    /// The first count at `place` or behind it.
+    /// The index of the first count at or after `place`.
     private func index(of place: UInt32, in partition: Int) -> Int {
         var low = 0
         var high = self.counts[partition].count
@@ -194,7 +197,7 @@ package struct BucketLeaves: Sendable {
         let place = LeafCount(set: set, leaf: leaf, count: 0).place
         let index = self.index(of: place, in: partition)
         guard index < self.counts[partition].count, self.counts[partition][index].place == place else {
-            // Which of its keys went to the crowd does not matter, as long as both together count all.
+            // It does not matter which keys moved to the crowd, as long as the two sets together count all of them.
             if set != BucketSets.crowd, self.sets.isCrowded[set] {
                 self.remove(leaf, of: partition, from: BucketSets.crowd)
             }
@@ -217,7 +220,8 @@ package struct BucketLeaves: Sendable {
         for count in before { self.sets.shrink(count.set) }
     }
 
-    /// Lets the sets with the most leaves share one, until a quarter of the room is free: for them it says least where keys are.
+    /// If the partition has too many counts, merges the sets with the most leaves into the crowd until a quarter of the
+    /// space is free. The index is least selective for those sets.
     private mutating func makeRoom(in partition: Int) {
         guard self.counts[partition].count > self.countsMax else { return }
         var sizes: [(set: Int, count: Int)] = []
@@ -236,7 +240,7 @@ package struct BucketLeaves: Sendable {
         var counts: [LeafCount] = []
         for count in self.counts[partition] {
             if moving.contains(count.set) {
-                // A count that says "many" makes the sum say so too.
+                // If one count is saturated, the sum saturates too.
                 crowd[count.leaf] += count.count
                 self.sets.shrink(count.set)
             } else {

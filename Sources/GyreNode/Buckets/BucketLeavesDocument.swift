@@ -3,16 +3,18 @@ import GyreMerkle
 import GyreMessages
 package import NIOCore
 
-/// The document that keeps `BucketLeaves` over a clean stop, frozen (docs/internals/storage-format.md).
+/// The document that preserves `BucketLeaves` across a clean shutdown. Its format is frozen
+/// (docs/internals/storage-format.md).
 ///
-/// It names the root of each partition's hash tree, and is true of those partitions alone whose root is still the same at the next start.
-/// So nobody has to take it away, and it does not matter which program changed the store in between.
+/// It records the root of each partition's Merkle tree, and is valid only for partitions whose root is unchanged at the
+/// next start. It therefore never needs to be deleted, even if another program version has changed the store since.
 extension BucketLeaves {
     private static let version: UInt8 = 1
-    /// A longer document is not written, and the next life scans the store instead.
+    /// A larger document is not written, and the next incarnation scans the store instead.
     package static let documentBytesMax = 64 << 20
 
-    /// What is known now; `root` says that of a partition's tree, nil when there is none. Nil when it is too long.
+    /// Encodes the index, or returns nil if the document would be too large. `root` returns the root of a partition's
+    /// tree, or nil if it has none.
     package func document(root: (Int) -> UInt64?) -> ByteBuffer? {
         var writer = ByteWriter()
         writer.writeInteger(Self.version)
@@ -42,7 +44,7 @@ extension BucketLeaves {
         return writer.finish()
     }
 
-    /// Takes in what a document says of partitions whose root is still the same. What is refused changes nothing.
+    /// Loads the partitions whose root is unchanged from a document. An invalid document leaves the index unchanged.
     package mutating func read(_ document: ByteBuffer, root: (Int) -> UInt64?) throws(DecodeError) {
         var rest = ByteReader(document)
         guard try rest.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "leaves version") }
@@ -84,7 +86,7 @@ extension BucketLeaves {
             let count = try rest.readNumber(below: LeafCount.countMax + 1)
             guard next > place, next < end, count > 0 else { throw .invalid(field: "leaves count") }
             let entry = LeafCount(set: next >> 10, leaf: next & 1_023, count: count)
-            // A set of its own that no bucket has would never be looked at.
+            // A dedicated set that belongs to no bucket would never be read.
             guard !BucketSets.own.contains(entry.set) || self.sets.names[entry.set] != nil else {
                 throw .invalid(field: "leaves set")
             }

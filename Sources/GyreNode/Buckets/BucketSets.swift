@@ -1,53 +1,54 @@
 import GyreBase
 import NIOCore
 
-/// Which set of leaves a bucket has: one of its own as long as there are any, then one that it shares with others. So clients may name
-/// as many buckets as they like.
+/// Assigns each bucket to a numbered set, under which `BucketLeaves` counts its keys. A bucket gets a dedicated set
+/// while any is free, and otherwise a shared one. Clients can therefore use any number of buckets.
 struct BucketSets: Sendable {
-    // All of these are part of the document `bucketLeaves`.
-    /// The set of everything that took too much room in some partition.
+    // These constants are part of the format of the `bucketLeaves` document.
+    /// The set that absorbs other sets when a partition has too many counts.
     static let crowd = 0
-    /// The sets that have one bucket each.
+    /// The dedicated sets, which have one bucket each.
     static let own = 1..<1_024
-    /// The sets that buckets without one of their own share, by the hash of their names.
+    /// The shared sets. A bucket without a dedicated set is assigned to one by the hash of its name.
     static let shared = 1_024..<4_096
     private static let seed: UInt64 = 0x4759_5245_4C45_4146
 
     private var numbers: [ByteBuffer: Int] = [:]
-    /// By own set: the bucket that has it.
+    /// For each dedicated set, the bucket that it belongs to.
     private(set) var names = [ByteBuffer?](repeating: nil, count: Self.own.upperBound)
     private var free = Array(Self.own.reversed())
-    /// By set: in how many leaves it has keys.
+    /// For each set, the number of leaves in which it has keys.
     private(set) var sizes = [Int](repeating: 0, count: Self.shared.upperBound)
-    /// By set: whether some of its keys may be counted in the crowd.
+    /// For each set, whether some of its keys may be counted in the crowd.
     private(set) var isCrowded = [Bool](repeating: false, count: Self.shared.upperBound)
 
-    /// The set in which the keys of `bucket` are, if there are any.
+    /// The set that counts the keys of `bucket`, if it has any.
     func set(of bucket: ByteBuffer) -> Int { self.numbers[bucket] ?? Self.sharedSet(of: bucket) }
 
-    /// The set for one more key of `bucket`.
+    /// Returns the set for a new key of `bucket`, and assigns a dedicated set if possible.
     mutating func setToGrow(_ bucket: ByteBuffer) -> Int {
         if let number = self.numbers[bucket] { return number }
         let shared = Self.sharedSet(of: bucket)
-        // While the shared set has keys, some may be of this bucket, and must be found there.
+        // While the shared set has keys, some may belong to this bucket, so the bucket must stay in it.
         guard self.sizes[shared] == 0, !self.isCrowded[shared], let number = self.free.popLast() else { return shared }
         self.give(number, to: bucket)
         return number
     }
 
-    /// The set has keys in one more leaf.
+    /// Records that `set` has keys in one more leaf.
     mutating func grow(_ set: Int) { self.sizes[set] += 1 }
 
-    /// The set has keys in one leaf less; a set of its own that has none left goes to the next bucket.
+    /// Records that `set` has keys in one leaf fewer. A dedicated set that becomes empty is freed for another bucket.
     mutating func shrink(_ set: Int) {
         self.sizes[set] -= 1
         self.releaseIfUnused(set)
     }
 
-    /// Keys of the set go to the crowd.
+    /// Records that keys of `set` have moved to the crowd.
     mutating func noteCrowded(_ set: Int) { self.isCrowded[set] = true }
 
-    /// Gives a free set of its own to `bucket`, as a document says; false when it is not free or the bucket has one.
+    /// Assigns a dedicated set to `bucket` while a document is loaded. Returns false if the set is not free or the
+    /// bucket already has one.
     mutating func restore(_ set: Int, to bucket: ByteBuffer) -> Bool {
         guard Self.own.contains(set), self.names[set] == nil, self.numbers[bucket] == nil else { return false }
         self.free.removeAll { $0 == set }
@@ -55,11 +56,11 @@ struct BucketSets: Sendable {
         return true
     }
 
-    /// Takes back the sets that no bucket needs.
+    /// Frees the dedicated sets that have no keys.
     mutating func releaseUnused() { for set in Self.own { self.releaseIfUnused(set) } }
 
     private mutating func give(_ set: Int, to bucket: ByteBuffer) {
-        // A slice would keep the whole message alive that brought it.
+        // Copy the name, because a slice would retain the whole message that contained it.
         let name = ByteBuffer(bytes: bucket.readableBytesView)
         self.numbers[name] = set
         self.names[set] = name

@@ -2,52 +2,48 @@ package import GyreBase
 package import GyreMessages
 package import NIOCore
 
-/// The kept bucket properties cannot be read although their checksum is right.
+/// The stored bucket properties cannot be decoded, although their checksum is correct.
 package struct BucketDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
     /// What is wrong with the bytes.
     package let reason: DecodeError
 
-    /// Wraps what a decoder threw.
     package init(reason: DecodeError) { self.reason = reason }
 
-    /// For a person.
     package var description: String {
         "cannot read the stored bucket properties (\(self.reason)); "
             + "either a newer version of Gyre wrote them or this is a bug"
     }
 }
 
-/// The properties of all buckets that one node knows: a map from names to their latest records.
-///
-/// Pure value with one owner, the node.
+/// The bucket properties that one node knows, as a map from bucket names to their latest records.
 package struct BucketTable: Equatable, Sendable, GossipedRecords {
-    /// With this many records, a set of one more bucket is refused.
+    /// Once the table has this many records, setting properties on another bucket is refused.
     package static let recordsMax = 1_024
 
     private var known = RecordTable<BucketRecord>()
-    /// Only looked into: its order reaches nothing.
+    /// Used only for lookups, so the dictionary's order cannot affect behavior.
     private var properties: [ByteBuffer: BucketProperties] = [:]
 
     /// The records, sorted by name, at most `BucketRecord.countMax`.
     package var records: [BucketRecord] { self.known.records }
-    /// The stable hash of all records; equal on nodes that agree.
+    /// The stable hash of all records. It is equal on nodes that have the same records.
     package var hash: UInt64 { self.known.hash }
 
-    /// No bucket has properties.
+    /// Creates an empty table.
     package init() {}
 
-    /// What `records`, sorted by name, say.
+    /// Creates a table from `records`, which must be sorted by name.
     package init(sorted records: [BucketRecord]) { self.merge(sorted: records) }
 
-    /// What requests for `bucket` do differently; nil as a rule. Costs nothing while no bucket has properties.
+    /// The custom properties of `bucket`, or nil if it has none. No lookup is needed while no bucket has properties.
     package func properties(of bucket: ByteBuffer) -> BucketProperties? {
         self.properties.isEmpty ? nil : self.properties[bucket]
     }
 
-    /// The record of a bucket, set or not.
+    /// The record of a bucket, even if it sets no properties.
     package subscript(_ name: BucketName) -> BucketRecord? { self.known[name] }
 
-    /// Takes records in, sorted by name; true when something is news.
+    /// Merges records that are sorted by name, and returns whether the table changed.
     @discardableResult
     package mutating func merge(sorted news: [BucketRecord]) -> Bool {
         guard self.known.merge(sorted: news) else { return false }
@@ -62,10 +58,10 @@ package struct BucketTable: Equatable, Sendable, GossipedRecords {
         }
     }
 
-    /// The bytes that keep the table.
+    /// The table's encoding on disk.
     package var document: ByteBuffer { self.known.document }
 
-    /// Reads what `document` wrote; an empty table when nothing was kept.
+    /// Decodes a stored table. The table is empty if `document` is nil.
     package init(document: ByteBuffer?) throws(BucketDocumentError) {
         do { self.known = try RecordTable(document: document) } catch { throw BucketDocumentError(reason: error) }
         self.noteProperties()

@@ -5,13 +5,14 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Buckets: what clients ask and change, and how the changes reach every node
+/// Handles client requests for bucket properties, and spreads changes to all nodes
 /// (docs/internals/strict-keys.md#bucket-properties).
 extension Node {
-    /// What buckets do differently, as this node knows it.
+    /// The bucket properties that are in force on this node.
     package var bucketTable: BucketTable { self.buckets.table }
 
-    /// Answers with all buckets that have properties. Nothing about buckets is forwarded, as every node knows all of them.
+    /// Answers with all buckets that have properties. Bucket requests are never forwarded, because every node has the
+    /// whole table.
     mutating func answerBuckets(_ target: ReplyTarget) {
         self.answer(target, .buckets(self.report(self.buckets.table.records)))
     }
@@ -21,7 +22,7 @@ extension Node {
         self.answer(target, .buckets(self.report([self.record(of: name)])))
     }
 
-    /// Changes properties of a bucket, or says why that cannot be.
+    /// Changes the properties of a bucket, or refuses the request with a reason.
     mutating func changeBucket(_ name: BucketName, _ changes: [BucketChange], _ target: ReplyTarget) {
         if let failure = self.refusal(of: changes, to: name) {
             if failure == .overloaded { self.counters.overloaded += 1 }
@@ -30,7 +31,8 @@ extension Node {
         self.set(changes, of: name, target)
     }
 
-    /// Clients, and therefore backups, get one version for the whole record.
+    /// Builds the report for a client. Clients, and therefore backups, get one version per record, not one per
+    /// property.
     private mutating func report(_ records: [BucketRecord]) -> BucketReport {
         let strictness = records.map { self.strictness(of: $0.name) }
         let quorum = self.quorum
@@ -47,9 +49,9 @@ extension Node {
 
     // MARK: - A change
 
-    /// Why the changes cannot be made; nil if they can.
+    /// Returns the reason to refuse the changes, or nil if they are valid.
     func refusal(of changes: [BucketChange], to name: BucketName) -> Failure? {
-        // A node on its way out would have nobody left to tell.
+        // A node that is stopping or leaving might not be able to spread the change.
         if self.draining || self.ring.members.isEmpty || self.isBanned || self.isOut { return .notMember }
         if self.buckets.keepsInFlight >= GossipedTable<BucketTable>.keepsInFlightMax { return .overloaded }
         guard (1...BucketChange.countMax).contains(changes.count) else {
@@ -110,7 +112,7 @@ extension Node {
                 target, .failed(.badRequest("cannot change the bucket: its version counter is at the maximum")))
         }
         let record = known.changed(to: properties, version: BucketVersion(counter: counter, node: self.me))
-        // A disk has this format only after all nodes of all regions have been seen to read it.
+        // This format is adopted only after all nodes in all regions are known to read it.
         self.keepChange(self.hasAdopted(.regionReplay) ? record : record.withoutPropertyVersions, target)
     }
 
@@ -129,8 +131,8 @@ extension Node {
         self.store(.keep(tag, document: .buckets, self.buckets.staged.document))
     }
 
-    /// The disk has a table. A client's change in it comes into force, every peer that can be reached hears of it, then the
-    /// client.
+    /// Handles the completed write of the bucket table. A client's change takes effect, is sent to all reachable peers,
+    /// and is then acknowledged.
     mutating func onBucketsKept(_ work: BucketWork) {
         self.buckets.keepsInFlight -= 1
         guard case .change(let target, let record) = work else { return }
@@ -142,7 +144,7 @@ extension Node {
         self.answer(target, .buckets(self.report([record])))
     }
 
-    /// A peer says something about buckets.
+    /// Handles a peer's gossip about buckets.
     mutating func onBuckets(from node: NodeID, _ message: BucketMessage) {
         let (hasNews, answer) = self.buckets.take(message, from: node, isOwner: self.isBaseOwner(node))
         if hasNews {
@@ -152,12 +154,12 @@ extension Node {
         if let answer { self.say(node, .buckets(answer)) }
     }
 
-    /// A peer can be reached: it may have missed something, or know something.
+    /// Sends the table's hash to a peer, in case either node has missed a change.
     mutating func greetWithBuckets(_ node: NodeID) {
         if let greeting = self.buckets.greeting { self.say(node, .buckets(greeting)) }
     }
 
-    /// Now and then one random peer is told the hash.
+    /// Periodically sends the table's hash to a random peer.
     mutating func gossipBuckets(random: inout SeededRandom) {
         guard self.buckets.mustGossip(at: self.now.instant, every: self.options.spreadInterval),
             let peer = self.randomPeer(&random)

@@ -1,39 +1,38 @@
 import GyreBase
 package import GyreMembership
 
-/// The health of a node, and what it does about it.
+/// A node's fault, if any, and its reaction to it.
 package struct NodeHealth: Hashable, Sendable {
     /// Nil for a healthy node.
     package let fault: HealthFault?
     /// Whether the node asks its clients to use other nodes.
     package let shedsClients: Bool
 
-    /// Joins the two.
     package init(fault: HealthFault?, shedsClients: Bool) {
         self.fault = fault
         self.shedsClients = shedsClients
     }
 }
 
-/// The symptoms from which a node judges its own health (docs/internals/membership.md#slow-nodes). A value inside the
-/// node.
+/// Tracks the symptoms from which a node judges its own health (docs/internals/membership.md#slow-nodes).
 struct HealthMonitor {
     static let reviewInterval = TimeSpan.milliseconds(100)
-    /// A longer time between two steps means that the process did not run.
+    /// A longer gap between two steps means that the process was paused.
     static let pauseLeast = TimeSpan.milliseconds(50)
-    /// A longer time between two ticks in which the process did run means that it had too much work.
+    /// If the process ran for longer than this between two ticks, it was overloaded.
     private static let busyLeast = TimeSpan.milliseconds(30)
-    /// The clock is read once for a batch of steps. The time after this many steps was spent on them.
+    /// The clock is read once per batch of steps. A gap after a batch of at least this size counts as work, not as a
+    /// pause.
     private static let largeBatchSteps = 200
-    /// `pausedTime` and `busyTime` lose their value at this rate, so that each is a share of this span.
+    /// The window, in nanoseconds, over which `pausedTime` and `busyTime` decay. Each is judged as a share of it.
     private static let window: Int64 = 5_000_000_000
-    /// After this long without a finished write, pending disk work is checked with a request of its own.
+    /// If the disk has pending work but completes no write for this long, a separate request checks it.
     private static let diskCheckDelay = TimeSpan.milliseconds(500)
     private static let stallLeast = TimeSpan.seconds(5)
     private static let isolationLeast = TimeSpan.seconds(5)
     private static let slownessLeast = TimeSpan.seconds(10)
     private static let recoveryTime = TimeSpan.seconds(10)
-    /// A fault has no effect on clients before this time, in which other nodes can report that they have one too.
+    /// A fault does not affect clients for this long, so that other nodes have time to report their own faults.
     private static let reactionDelay = TimeSpan.seconds(1)
 
     private(set) var health = NodeHealth(fault: nil, shedsClients: false)
@@ -45,17 +44,18 @@ struct HealthMonitor {
     private var lastTick: Instant
     /// The steps since the clock last advanced.
     private var batchSteps = 0
-    /// The time since the last tick in which no step began, and the part of it that large batches explain.
+    /// The time since the last tick in which no step began. `workedSinceTick` is the part that large batches account
+    /// for.
     private var pausedSinceTick: Int64 = 0
     private var workedSinceTick: Int64 = 0
     private var pausedTime: Int64 = 0
     private var busyTime: Int64 = 0
 
-    /// The disk had finished a write at this time, or had nothing to do.
+    /// When the disk last completed a write or was idle.
     var diskMovedAt: Instant
     /// Whether the disk has yet to answer the request that checks it.
     var isCheckingDisk = false
-    /// This node had heard enough nodes at this time.
+    /// The latest time since which this node has heard from enough nodes for a read.
     var heardEnoughAt: Instant
 
     private var slowSince: Instant?
@@ -69,7 +69,7 @@ struct HealthMonitor {
         self.heardEnoughAt = now
     }
 
-    /// Notes a step of the node. If the process did not run before it, returns for how long.
+    /// Notes a step of the node. If the process was paused before it, returns the length of the pause.
     @inline(__always)
     mutating func noteStep(at now: Instant) -> TimeSpan? {
         let gap = now.since(self.lastStep)
@@ -79,7 +79,7 @@ struct HealthMonitor {
         guard gap.nanoseconds > Self.pauseLeast.nanoseconds else { return nil }
         self.pausedSinceTick += gap.nanoseconds
         if batchSteps >= Self.largeBatchSteps { self.workedSinceTick += gap.nanoseconds }
-        // Answers of the disk and of peers may still be unread.
+        // Replies from the disk and from peers may still be unread, so the pause does not count against them.
         self.diskMovedAt = min(now, self.diskMovedAt.advanced(by: gap))
         self.heardEnoughAt = min(now, self.heardEnoughAt.advanced(by: gap))
         return gap
@@ -105,7 +105,7 @@ struct HealthMonitor {
         !self.isCheckingDisk && now.since(self.diskMovedAt) >= Self.diskCheckDelay
     }
 
-    /// Finds the present health. `report` is what most peers say about this node.
+    /// Updates `health`. `report` is the slowness that most peers report about this node.
     mutating func review(report: SlownessReport, at now: Instant) {
         self.slowSince = report.isEmpty ? nil : self.slowSince ?? now
         var fault = self.symptom(report: report, at: now)
@@ -127,7 +127,8 @@ struct HealthMonitor {
         if self.pausedTime >= Self.window / 5 { return .pauses }
         // A node that is slow because it has much work is not faulty.
         if self.busyTime >= Self.window / 8 { return nil }
-        // When such a fault ends, the reports about reads end before those about writes.
+        // Keep the diagnosis. When such a fault ends, reports of slow reads stop first, which would suggest a slow
+        // disk.
         if self.health.fault == .slowNetwork || self.health.fault == .pauses { return self.health.fault }
         return report.contains(.reads) ? .slowNetwork : .slowDisk
     }

@@ -6,7 +6,7 @@ import GyreStorage
 /// How a node judges and reports its own health, and reacts to that of its peers
 /// (docs/internals/membership.md#slow-nodes).
 extension Node {
-    /// A peer's last request or report counts for this long.
+    /// How long a peer's last request or report remains relevant.
     private static let reportMemory = TimeSpan.seconds(2)
 
     /// The node's own health.
@@ -15,7 +15,7 @@ extension Node {
     /// Whether the node refuses all work that needs its disk.
     var isStalled: Bool { self.monitor.health.shedsClients && self.monitor.health.fault == .stalledDisk }
 
-    /// Called with every tick.
+    /// Reviews the health of this node and its peers. Called on every tick.
     mutating func continueHealth() {
         let now = self.now.instant
         let elapsed = self.monitor.noteTick(at: now)
@@ -33,7 +33,8 @@ extension Node {
         self.event(.health(self.health))
     }
 
-    /// Pending work does not prove a stall, because it may wait for a lock. A request that waits for nothing else does.
+    /// Checks for a stalled disk with a request that waits for nothing else. Other pending work does not prove a stall,
+    /// because it may be waiting for a lock.
     private mutating func checkDisk() {
         if self.diskWork.count == 0, self.puts.count == 0 { self.monitor.diskMovedAt = self.now.instant }
         guard self.monitor.needsDiskCheck(at: self.now.instant) else { return }
@@ -47,7 +48,7 @@ extension Node {
         self.monitor.diskMovedAt = self.now.instant
     }
 
-    /// Finds the latest time since which enough nodes for a read have been heard.
+    /// Finds the latest time since which this node has heard from enough nodes for a read.
     private mutating func noteHeardPeers() {
         let needed = min(self.quorum.reads, self.ring.members.count) - 1
         guard needed > 0, !self.isNoMember else {
@@ -59,7 +60,8 @@ extension Node {
         self.monitor.heardEnoughAt = times.sorted()[times.count - needed]
     }
 
-    /// What is slow according to most of the peers that send requests, if they are at least two.
+    /// The slowness that a majority of the peers that send requests report about this node. At least two must report
+    /// it.
     private func reportOfMostPeers() -> SlownessReport {
         let now = self.now.instant
         var askers = 0

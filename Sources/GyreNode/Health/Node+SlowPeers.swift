@@ -27,7 +27,7 @@ extension Node {
 
     // MARK: - Measuring
 
-    /// Notes a request that is about to be sent, and that the peer answers under `tag`.
+    /// Starts timing a request that is about to be sent to `node`, which will answer under `tag`.
     mutating func time(_ kind: RequestClass, _ tag: UInt64, of name: ObjectName, at node: NodeID) {
         guard let index = self.peers.watch.index(of: node),
             self.peers.watch.peers[index].onSent(kind, tag, at: self.now.instant),
@@ -36,7 +36,7 @@ extension Node {
         self.peers.watch.peers[index].probeName = name.copied
     }
 
-    /// Takes from a message what it shows about the speed of its sender, or of this node.
+    /// Updates the measurements of the sender of `message`, and records any report that it makes about this node.
     mutating func watch(_ message: borrowing PeerMessage, from node: NodeID) {
         guard let index = self.peers.watch.index(of: node) else { return }
         let now = self.now.instant
@@ -55,7 +55,7 @@ extension Node {
         }
     }
 
-    /// A peer has answered a request that may have been timed.
+    /// Stops timing a request that `node` has answered, if it was being timed.
     mutating func stopTimer(_ kind: RequestClass, _ tag: UInt64, at node: NodeID, isServed: Bool = true) {
         if let index = self.peers.watch.index(of: node) { self.stopTimer(kind, tag, of: index, isServed: isServed) }
     }
@@ -68,7 +68,7 @@ extension Node {
         }
     }
 
-    /// Judges the peers, and probes those that get no reads because they are slow.
+    /// Updates which peers are slow, and probes those that receive no reads because they are slow.
     mutating func reviewPeers(elapsed: TimeSpan) {
         let now = self.now.instant
         self.counters.slowPeersFound += UInt64(self.peers.watch.review(elapsed: elapsed, at: now))
@@ -114,14 +114,14 @@ extension Node {
     /// Whether a peer is slow by this node's measurement, or by its own report.
     func isAvoided(_ node: NodeID) -> Bool { self.avoidsAnyPeer && self.slowness(of: node) > 0 }
 
-    /// Zero for a peer that is not avoided. A higher number is worse.
+    /// How slow a peer is. It is zero for a peer that is not avoided, and higher for slower peers.
     private func slowness(of node: NodeID) -> Int64 {
         if self.peers.degraded.contains(node) { return RequestTimer.debtMax + 1 }
         guard let index = self.peers.watch.index(of: node), self.peers.watch.peers[index].isSlow else { return 0 }
         return self.peers.watch.peers[index].debt
     }
 
-    /// The same nodes with the slow ones at the end, and the slowest last. The others keep their order.
+    /// Returns `nodes` with the slow ones moved to the end, the slowest last. The others keep their order.
     func slowestLast(_ nodes: [NodeID]) -> [NodeID] {
         guard self.avoidsAnyPeer else { return nodes }
         let slow = nodes.filter { self.isAvoided($0) }.sorted {
@@ -130,7 +130,7 @@ extension Node {
         return nodes.filter { !slow.contains($0) } + slow
     }
 
-    /// The slowest of `places` that can be left out while `suffices` still holds for the rest.
+    /// Returns the slowest of `places` that can be omitted while `suffices` remains true for the rest.
     func avoidedPlaces(among places: SlotSet, of replicas: ReplicaSet, suffices: (SlotSet) -> Bool) -> SlotSet {
         var avoided = SlotSet()
         guard self.avoidsAnyPeer else { return avoided }

@@ -6,7 +6,7 @@ enum RequestClass: Int, CaseIterable {
     case write
 }
 
-/// Which requests a peer finds slow. It travels in the tag of a probe, so the bits must not change.
+/// The classes of requests that a node finds slow at a peer. It is sent in a probe's tag, so the bits must not change.
 struct SlownessReport: OptionSet {
     let rawValue: UInt8
 
@@ -14,9 +14,9 @@ struct SlownessReport: OptionSet {
     static let writes = SlownessReport(rawValue: 2)
 }
 
-/// What a node knows about the speed of one connected peer, and what that peer says about the node.
+/// The measured speed of one connected peer, and that peer's reports about this node.
 struct WatchedPeer {
-    /// The debt at which a peer becomes slow. It stays slow until the debt has drained.
+    /// The debt (see `RequestTimer.debt`) at which a peer counts as slow. It stays slow until the debt is zero.
     private static let slowDebt: Int64 = 200_000_000
     /// The debt at which a peer is told that it is slow, if it was also late within `lateMemory`.
     private static let reportedDebt: Int64 = 600_000_000
@@ -24,19 +24,19 @@ struct WatchedPeer {
 
     let node: NodeID
     var timers: InlineArray<2, RequestTimer> = InlineArray(repeating: RequestTimer())
-    /// By class, when the peer was last late while other peers were known to be fast.
+    /// For each request class, when the peer was last late while other peers were known to be fast.
     var lateAt: InlineArray<2, Instant?> = InlineArray(repeating: nil)
     private(set) var isSlow = false
-    /// False if the timers are at rest. Ticks skip such peers, which in a large cluster are most of them.
+    /// False if both timers are idle. Ticks skip such peers, which are the majority in a large cluster.
     private(set) var isActive = false
     /// A key that the peer owns, for probes.
     var probeName: ObjectName?
     var nextProbeAt = Instant.start
 
-    /// When the peer last sent anything, and when it last sent a read or a write.
+    /// When the peer last sent any message. `askedAt` is when it last sent a read or a write.
     var heardAt: Instant?
     var askedAt: Instant?
-    /// What the peer has last said about this node in a probe, and when.
+    /// The peer's latest report about this node, which arrived in a probe at `reportedAt`.
     var report: SlownessReport = []
     var reportedAt = Instant.start
 
@@ -44,13 +44,13 @@ struct WatchedPeer {
 
     var debt: Int64 { max(self.timers[0].debt, self.timers[1].debt) }
 
-    /// Times a request unless enough others are being timed, and returns whether it does.
+    /// Starts timing a request unless enough others are being timed, and returns whether it did.
     mutating func onSent(_ kind: RequestClass, _ tag: UInt64, at now: Instant) -> Bool {
         self.isActive = true
         return self.timers[kind.rawValue].onSent(tag, at: now)
     }
 
-    /// Applies the present debt, and returns whether the peer has become slow or fast.
+    /// Updates `isSlow` from the current debt, and returns whether it changed.
     mutating func judge() -> Bool {
         let wasSlow = self.isSlow
         self.isSlow = self.debt >= Self.slowDebt || wasSlow && self.debt > 0
@@ -58,7 +58,7 @@ struct WatchedPeer {
         return self.isSlow != wasSlow
     }
 
-    /// What this node has to say about the peer.
+    /// The slowness that this node reports to the peer.
     func findings(at now: Instant) -> SlownessReport {
         var findings: SlownessReport = []
         for kind in RequestClass.allCases where self.timers[kind.rawValue].debt >= Self.reportedDebt {
@@ -69,14 +69,14 @@ struct WatchedPeer {
     }
 }
 
-/// Finds the peers that are much slower than the others (docs/internals/membership.md#slow-nodes). A value inside the
-/// node.
+/// Finds the peers that are much slower than the others (docs/internals/membership.md#slow-nodes).
 struct PeerWatch {
-    /// A request is late if it takes longer than this, and longer than `lateFactor` times the median of the other peers.
+    /// A request is late if it takes longer than this, and longer than `lateFactor` times the median of the other
+    /// peers.
     static let lateLeast: Int64 = 50_000_000
     private static let lateFactor: Int64 = 4
 
-    /// Sorted. `peers` has the same order.
+    /// The sorted IDs of the peers, in the same order as `peers`.
     private var nodes: [NodeID] = []
     var peers: [WatchedPeer] = []
     private(set) var slowCount = 0
@@ -100,7 +100,7 @@ struct PeerWatch {
         self.peers.remove(at: index)
     }
 
-    /// This node did not run for `span`.
+    /// Excludes a pause of this node from the latencies of all peers.
     mutating func excuse(_ span: TimeSpan) {
         for index in self.peers.indices {
             for kind in RequestClass.allCases { self.peers[index].timers[kind.rawValue].excuse(span) }
@@ -122,7 +122,7 @@ struct PeerWatch {
 
     private mutating func review(_ kind: RequestClass, elapsed: Int64, at now: Instant) {
         let slot = kind.rawValue
-        // Sorted, and computed only if a peer may be late.
+        // The sorted reference latencies, which are computed only if a peer may be late.
         var references: [Int64] = []
         for index in self.peers.indices where self.peers[index].isActive {
             self.peers[index].timers[slot].expire(at: now)
@@ -142,7 +142,7 @@ struct PeerWatch {
         }
     }
 
-    /// The upper median of sorted values from which one value has been taken out.
+    /// The upper median of `sorted`, excluding the value `own`.
     private static func median(of sorted: [Int64], without own: Int64?) -> Int64? {
         guard let own else { return sorted.isEmpty ? nil : sorted[sorted.count / 2] }
         guard sorted.count > 1 else { return nil }

@@ -10,38 +10,39 @@ struct RequestTimer {
         var sentAt: Instant
     }
 
-    /// The most late time that is remembered. It drains in 10 s.
+    /// The maximum `debt`, which takes 10 s to drain.
     static let debtMax: Int64 = 2_500_000_000
     private static let drainDivisor: Int64 = 4
     private static let samplesMax = 8
     private static let sampleInterval = TimeSpan.milliseconds(10)
-    /// A request that has no answer after this time is taken to be lost.
+    /// A request that is unanswered for this long is considered lost.
     private static let sampleAgeMax = TimeSpan.seconds(2)
-    /// For this long, two late answers in a row mean that the next request would be late too.
+    /// For this long after two consecutive late answers, the next request is assumed to be late too.
     private static let answerMemory = TimeSpan.seconds(1)
-    /// For this long after its last answer, a peer is a reference for the others.
+    /// For this long after its last answer, a peer's latency is used to judge the other peers.
     private static let referenceMemory = TimeSpan.seconds(5)
 
     /// The unanswered requests, oldest first.
     private var samples: [Sample] = []
     private var nextSampleAt = Instant.start
     private var mean: Int64 = 0
-    /// The latencies of the last two rounds. A round begins with a request that was sent after the previous round began.
+    /// The latencies of the last two rounds. A round begins with a request that was sent after the previous round
+    /// began.
     private var latestRound: Int64 = 0
     private var previousRound: Int64 = 0
     private var roundBeganAt = Instant.start
     private var chargedUntil = Instant.start
 
     private(set) var answeredAt: Instant?
-    /// For how long the peer has been late, less a quarter of the time in which it has not.
+    /// The time for which the peer has been late, minus a quarter of the time for which it has not.
     private(set) var debt: Int64 = 0
 
-    /// Whether time alone cannot change anything.
+    /// Whether the timer is idle, so that the passing of time cannot change it.
     var isAtRest: Bool { self.samples.isEmpty && self.debt == 0 && self.latestRound == 0 && self.previousRound == 0 }
 
     var isWaiting: Bool { !self.samples.isEmpty }
 
-    /// Times a request unless enough others are being timed, and returns whether it does.
+    /// Starts timing a request unless enough others are being timed, and returns whether it did.
     mutating func onSent(_ tag: UInt64, at now: Instant) -> Bool {
         guard now >= self.nextSampleAt, self.samples.count < Self.samplesMax else { return false }
         self.nextSampleAt = now.advanced(by: Self.sampleInterval)
@@ -49,7 +50,7 @@ struct RequestTimer {
         return true
     }
 
-    /// The peer has served a request. Earlier ones are forgotten, because they are lost or wait for a lock.
+    /// Records the latency of a served request. Earlier samples are dropped, because they are lost or wait for a lock.
     mutating func onServed(_ tag: UInt64, at now: Instant) {
         guard let index = self.samples.firstIndex(where: { $0.tag == tag }) else { return }
         let sentAt = self.samples[index].sentAt
@@ -66,12 +67,12 @@ struct RequestTimer {
         }
     }
 
-    /// The peer has refused a request, which says nothing about its speed.
+    /// Drops the sample of a refused request, because a refusal does not show the peer's speed.
     mutating func onRefused(_ tag: UInt64) {
         if let index = self.samples.firstIndex(where: { $0.tag == tag }) { self.samples.remove(at: index) }
     }
 
-    /// This node did not run for `span`, so the peer is not to blame for that time.
+    /// Excludes a pause of this node from the latencies of the pending samples.
     mutating func excuse(_ span: TimeSpan) {
         for index in self.samples.indices { self.samples[index].sentAt = self.samples[index].sentAt.advanced(by: span) }
     }
@@ -86,7 +87,7 @@ struct RequestTimer {
         self.previousRound = 0
     }
 
-    /// How long a request to the peer takes at least.
+    /// A lower bound on the peer's current latency.
     func delay(at now: Instant) -> Int64 { max(self.oldestAge(at: now), min(self.latestRound, self.previousRound)) }
 
     /// The latency with which other peers are compared; nil if too little is known.

@@ -3,14 +3,13 @@ import GyreMembership
 import GyreRing
 import GyreStorage
 
-/// The store holds data of another cluster than the one that the data directory names.
+/// The store belongs to a different cluster than the one that the data directory records.
 package struct ForeignStoreError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The ID in `identity.json`.
     package let directory: ClusterID
     /// The ID in the stored ring.
     package let store: ClusterID
 
-    /// For a person.
     package var description: String {
         "identity.json has cluster ID \(self.directory), but the store has cluster ID \(self.store);"
             + " restore both from the same data directory"
@@ -21,16 +20,16 @@ package struct ForeignStoreError: Error, Equatable, Sendable, CustomStringConver
 struct ClusterIdentity {
     /// The ID that is synced in the data directory.
     var id: ClusterID?
-    /// Whether the store held an object at the start, or has held one since.
+    /// Whether the store contained an object at startup, or has stored one since.
     var hasStoredObjects: Bool
-    /// Whether the node discarded its own ring in this life to join another cluster.
+    /// Whether this incarnation discarded its own ring to join another cluster.
     var hasYielded = false
 
     /// Whether the node may propose the first ring of a cluster.
     var mayFound: Bool { self.id == nil && !self.hasYielded }
 
-    /// Whether the stored ring and members are left over from before the node took the ID `noted`. The ID is synced first,
-    /// so a crash can leave them behind.
+    /// Whether the stored ring and members are left over from before the node took the ID `noted`. The ID is synced
+    /// first, so a crash can leave them behind.
     static func isStale(_ ring: RingState, noted: ClusterID?, holdsObjects: Bool) throws(ForeignStoreError) -> Bool {
         guard let noted, ring.anyClusterID != noted else { return false }
         guard let stored = ring.clusterID else { return ring.version == 0 }
@@ -40,7 +39,7 @@ struct ClusterIdentity {
 }
 
 extension NodeOptions {
-    /// The options of membership, with the seed rule that N and the seeds call for.
+    /// The membership options, with the seed rule that follows from N and the seeds.
     var membershipWithSeedRule: MembershipOptions {
         var options = self.membership
         let replicas = self.quorum.replicas

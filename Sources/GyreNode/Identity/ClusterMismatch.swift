@@ -2,13 +2,13 @@ package import GyreBase
 
 /// Why a node sends nothing to a peer that it has dialled.
 package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
-    /// The two belong to different clusters.
+    /// The two nodes belong to different clusters.
     case different(own: ClusterID, peer: ClusterID)
-    /// The peer has no ID. This is normal for a moment while it joins.
+    /// The peer has no cluster ID. This is briefly normal while it joins.
     case peerHasNone(own: ClusterID)
-    /// The peer runs a program that knows no IDs.
+    /// The peer runs a version without cluster IDs.
     case peerIsOlder(own: ClusterID)
-    /// This node has no ID, and may not take that of the peer.
+    /// This node has no cluster ID, and may not adopt the peer's.
     case notAdopted(peer: ClusterID)
 
     /// For the log and for `gyre status`.

@@ -5,13 +5,14 @@ import GyreRing
 
 /// How a node gets its cluster ID, and which peers it talks to (docs/internals/membership.md#cluster-identity).
 ///
-/// A peer connection carries messages one way, so only the dialling node checks. Its shell delivers `NodeInput.welcomed`, and
-/// then opens the link unless `mismatch(with:)` objects.
+/// A peer connection carries messages one way, so only the dialling node checks. Its shell delivers
+/// `NodeInput.welcomed`, and then opens the link unless `mismatch(with:)` objects.
 extension Node {
-    /// The ID of this node's cluster; nil until it has founded or joined one, and during an upgrade from a version without IDs.
+    /// The ID of this node's cluster; nil until it has founded or joined one, and during an upgrade from a version
+    /// without IDs.
     package var clusterID: ClusterID? { self.identity.id }
 
-    /// The name of an unreachable owner whose address the dialling node `peer` has.
+    /// The name of the unreachable owner, if any, that has the same address as the dialing node `peer`.
     package func missingOwner(at address: PeerAddress, for peer: NodeID) -> String? {
         guard self.ringState.version > 0 else { return nil }
         for owner in self.baseOwners where owner.node != peer && !self.isReachable(owner.node) {
@@ -32,7 +33,7 @@ extension Node {
         }
     }
 
-    /// The node at `address` has answered a dial. Takes its ID if a rule allows that.
+    /// Handles the handshake reply of the node at `address`, and adopts its cluster ID if that is allowed.
     mutating func onWelcome(_ welcome: Welcome, at address: PeerAddress) {
         guard welcome.clusterID != self.clusterID, welcome.node != self.me, !self.draining else { return }
         let ring = self.ringChange.staged
@@ -48,7 +49,8 @@ extension Node {
         if welcome.missingOwner == self.membership.me.name, self.isUnusedAndAlone { self.joinAfresh(welcome.clusterID) }
     }
 
-    /// Syncs the ID of a ring that is about to be stored, if the ring is committed or has this node's last mark.
+    /// Adopts the cluster ID of a ring that is about to be stored, if the ring is committed or this node has reached
+    /// the final stage, `.moved`.
     mutating func adoptClusterID(of ring: RingState) {
         guard self.clusterID == nil, let id = ring.anyClusterID else { return }
         if ring.clusterID != nil || ring.stage(of: self.me) == .moved { self.adopt(id, listedIn: ring) }
@@ -64,8 +66,8 @@ extension Node {
             "the last mark of a change was given before its cluster ID was synced")
     }
 
-    /// Whether the node has no seeds, has never met another node, and holds nothing that a client gave it. A node that has lost only
-    /// its store keeps its ID.
+    /// Whether the node has no seeds, has never met another node, and stores no client data or settings. This is false
+    /// for a node that has lost only its store, which must keep its cluster ID.
     private var isUnusedAndAlone: Bool {
         mutating get {
             !self.membership.hasSeeds && self.membership.members.count == 1 && !self.identity.hasStoredObjects
@@ -74,7 +76,8 @@ extension Node {
         }
     }
 
-    /// Takes the ID of the cluster that `ring` describes. Other peers were accepted without a check, so they must connect again.
+    /// Takes the ID of the cluster that `ring` describes. Other peers were accepted without a check, so they must
+    /// connect again.
     private mutating func adopt(_ id: ClusterID, listedIn ring: RingState) {
         let participants = ring.participants
         if ring.version == 0 { self.adoptFoundingFormat(with: participants) }
@@ -83,7 +86,7 @@ extension Node {
 
     /// Takes the ID of another cluster, and discards the members and the ring that this node knew.
     private mutating func joinAfresh(_ id: ClusterID?) {
-        // A ring on its way to the disk would come into force afterwards. The dial is repeated.
+        // A ring that is being stored would take effect afterward, so wait until the dial is repeated.
         guard self.ringChange.keepsInFlight == 0 else { return }
         self.setClusterID(id, keeping: [])
         self.identity.hasYielded = true

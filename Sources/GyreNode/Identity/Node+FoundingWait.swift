@@ -2,13 +2,14 @@ import GyreMembership
 
 /// What `gyre status` says about a node that has no cluster yet, in addition to `awaitedSeeds`.
 extension Node {
-    /// Whether the node would found a cluster with its seeds. A held node and one that lost its store only join one.
+    /// Whether the node would found a cluster with its seeds. A node that has `formsCluster` off or has lost its store
+    /// can only join one.
     package var isFounder: Bool {
         !self.isFormed && self.identity.mayFound && self.options.membership.formsCluster
             && self.membership.me.replaces == nil
     }
 
-    /// The number of founders that a shared seed name requires, as long as fewer nodes have met.
+    /// The number of founders that a shared seed name requires. Nil once that many nodes have met.
     package var awaitedFounderCount: Int? {
         guard !self.isFormed, case .majority(let foundersMin) = self.options.membershipWithSeedRule.seedRule else {
             return nil

@@ -3,52 +3,52 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// A table that all nodes keep, with whatever else its kind makes of the records.
+/// A table of records that is replicated to all nodes, together with any state derived from the records.
 protocol GossipedRecords: Sendable {
     associatedtype Record: GossipedRecord
 
     /// The records, sorted by name.
     var records: [Record] { get }
-    /// Equal on nodes that agree.
+    /// A hash that is equal on nodes that have the same records.
     var hash: UInt64 { get }
-    /// The bytes that keep the table.
+    /// The table's encoding on disk.
     var document: ByteBuffer { get }
 
-    /// Takes records in, sorted by name; true when something is news.
+    /// Merges records that are sorted by name, and returns whether the table changed.
     @discardableResult
     mutating func merge(sorted news: [Record]) -> Bool
 }
 
-/// How a table that all nodes keep gets from one to all (docs/internals/strict-keys.md#bucket-properties). Says what is
-/// to be written and told; the node does it.
+/// Spreads a table to all nodes by gossip (docs/internals/strict-keys.md#bucket-properties). It decides what to store
+/// and send, and the node performs those actions.
 ///
-/// A change is told to nobody, its client included, before it is durable here: otherwise a crash could make this node give the same version
-/// to another change.
+/// A change is not revealed to any peer or client before it is durable on this node. Otherwise, after a crash, this
+/// node could assign the same version to a different change.
 struct GossipedTable<Table: GossipedRecords> {
     typealias Message = GossipMessage<Table.Record>
 
-    /// With this many tables on their way to the disk, a client's change is refused.
+    /// A client's change is refused while this many writes of the table are in flight.
     static var keepsInFlightMax: Int { 64 }
 
-    /// What is in force: changes that are durable here, and all that peers told.
+    /// The table in force: local changes that are durable, and all changes received from peers.
     var table: Table
-    /// What the disk will hold when it has done all it was asked; never less than `table`.
+    /// The table that the disk will store once all pending writes complete. It always includes `table`.
     var staged: Table
-    /// Tables on their way to the disk.
+    /// The number of writes of the table that are in flight.
     var keepsInFlight = 0
-    /// When the next peer is told the hash.
+    /// When the hash is next sent to a random peer.
     private var gossipAt = Instant.start
-    /// The hashes of the tables that owners of ranges were last heard to have on their disks.
+    /// For each ring owner, the hash of the table that it last reported having on disk.
     private var hashesKept: [NodeID: UInt64] = [:]
 
-    /// What the disk remembers.
+    /// Starts with the table that was read from the disk.
     init(_ table: Table) {
         self.table = table
         self.staged = table
     }
 
-    /// Whether two of the owners, or the only one, have on their disks all that this node knows: one alone may lose its disk before it has
-    /// told the others.
+    /// Whether two of the owners, or the only one, have this node's whole table on disk. One of several is not enough,
+    /// because it may lose its disk before it has spread the table.
     func isKept(by owners: [NodeID]) -> Bool {
         guard self.keepsInFlight == 0 else { return false }
         let hash = self.table.hash
@@ -56,11 +56,13 @@ struct GossipedTable<Table: GossipedRecords> {
             || owners.count { self.hashesKept[$0] == hash } >= max(1, min(2, owners.count))
     }
 
-    /// A peer says something, one that owns ranges or not. With `hasNews` the staged table goes to the disk.
+    /// Handles a peer's gossip. `isOwner` is whether the peer owns partitions. If `hasNews` is true, the caller must
+    /// store the staged table.
     mutating func take(_ message: Message, from node: NodeID, isOwner: Bool) -> (hasNews: Bool, answer: Message?) {
         switch message {
         case .digest(let hash):
-            // Who says a hash has the table on its disk; an owner is there to stay, or else will do as this node does.
+            // A peer that sends a hash has that table on disk. An owner either stays, or passes the table on before it
+            // leaves.
             self.hashesKept[node] = isOwner ? hash : nil
             return (false, hash == self.table.hash ? nil : self.everything(wantsRest: true))
         case .records(let records, let wantsRest):
@@ -68,29 +70,29 @@ struct GossipedTable<Table: GossipedRecords> {
             let hasNews = self.staged.merge(sorted: records)
             if hasNews { self.keepsInFlight += 1 }
             guard wantsRest else { return (hasNews, nil) }
-            // What is the same is confirmed, once the disk has it; until then whoever needs to know asks again.
+            // An equal table is confirmed with the hash once it is on disk. Until then, the peer has to ask again.
             return (hasNews, self.table.records == records ? self.greeting : self.everything(wantsRest: false))
         }
     }
 
-    /// A client's change goes to the disk.
+    /// Stages a client's change. The caller must store the staged table.
     mutating func stage(_ record: Table.Record) {
         self.staged.merge(sorted: [record])
         self.keepsInFlight += 1
     }
 
-    /// All that is known.
+    /// A message with all records of the table.
     func everything(wantsRest: Bool) -> Message { .records(self.table.records, wantsRest: wantsRest) }
 
-    /// What a peer is told that may have missed something, or know something; nil for nothing.
+    /// The message that lets a peer compare its table with this one, or nil if there is nothing to send.
     ///
-    /// A node that knows nothing says nothing, since whoever knows something will. The hash is also the word that the disk has the
-    /// table, so none is given while it has not.
+    /// A node with an empty table sends nothing, because any node with records will send its own hash. The hash also
+    /// promises that the table is on disk, so it is not sent while a write is in flight.
     var greeting: Message? {
         self.table.records.isEmpty || self.keepsInFlight > 0 ? nil : .digest(self.table.hash)
     }
 
-    /// Whether it is time to tell a random peer the hash, so that what was lost on the way is mended.
+    /// Whether it is time to send the hash to a random peer, which repairs lost messages.
     mutating func mustGossip(at now: Instant, every interval: TimeSpan) -> Bool {
         guard now >= self.gossipAt else { return false }
         self.gossipAt = now.advanced(by: interval)
@@ -99,13 +101,13 @@ struct GossipedTable<Table: GossipedRecords> {
 }
 
 extension Node {
-    /// A random peer that can be reached.
+    /// A random reachable peer.
     func randomPeer(_ random: inout SeededRandom) -> NodeID? {
         guard self.peers.reachable.count > 1 else { return nil }
         let peers = self.peers.reachable.filter { $0 != self.me }
         return peers[Int(random.below(UInt64(peers.count)))]
     }
 
-    /// Whether `node` owns ranges.
+    /// Whether `node` owns partitions in the base ring.
     func isBaseOwner(_ node: NodeID) -> Bool { self.baseOwners.contains { $0.node == node } }
 }

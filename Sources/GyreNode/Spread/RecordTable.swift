@@ -2,32 +2,31 @@ package import GyreBase
 package import GyreMessages
 package import NIOCore
 
-/// The records of one kind that one node knows, by name.
+/// The gossiped records of one kind that a node knows, by name.
 ///
-/// Merging is commutative, associative and idempotent, so nodes that have heard the same are equal and have equal hashes.
-/// Pure value with one owner, the node.
+/// Merging is commutative, associative and idempotent, so nodes that have received the same records have equal tables
+/// and equal hashes.
 package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
     /// The records, sorted by name, at most `Record.countMax`.
     package private(set) var records: [Record] = []
-    /// The stable hash of all records; equal on nodes that agree.
+    /// The stable hash of all records. It is equal on nodes that have the same records.
     package private(set) var hash: UInt64
 
-    /// The first byte of the document. On disk.
+    /// The first byte of the document, which is part of the disk format.
     private static var documentVersion: UInt8 { 0x01 }
 
-    /// Nothing is known.
+    /// Creates an empty table.
     package init() { self.hash = StableHash.xxh3(Self.document(of: [])) }
 
-    /// The record of that name.
     package subscript(_ name: Record.Name) -> Record? {
         let index = self.index(of: name)
         return index < self.records.count && self.records[index].name == name ? self.records[index] : nil
     }
 
-    /// Takes records in, sorted by name; true when something is news.
+    /// Merges records that are sorted by name, and returns whether the table changed.
     ///
-    /// More than `Record.countMax` can only come from changes through many nodes that did not hear of each other;
-    /// then the ones with the first names are kept, which every order of merging ends with.
+    /// Only concurrent changes on different nodes can produce more than `Record.countMax` records. The records whose
+    /// names sort first are then kept, so the result does not depend on the order of merges.
     package mutating func merge(sorted news: [Record]) -> Bool {
         var merged: [Record] = []
         merged.reserveCapacity(self.records.count + news.count)
@@ -61,7 +60,7 @@ package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
 
     // MARK: - On disk
 
-    /// The bytes that keep the table: a version byte, then the records.
+    /// The table's encoding on disk: a version byte, followed by the records.
     package var document: ByteBuffer { Self.document(of: self.records) }
 
     private static func document(of records: [Record]) -> ByteBuffer {
@@ -73,7 +72,7 @@ package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
         return buffer.finish()
     }
 
-    /// Reads what `document` wrote; an empty table when nothing was kept.
+    /// Decodes a stored table. The table is empty if `document` is nil.
     package init(document: ByteBuffer?) throws(DecodeError) {
         self.init()
         guard let document else { return }

@@ -5,42 +5,42 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// The counts of a node, and the work that keeps them true. A value inside the node.
+/// A node's key counts, and the state of the work that keeps them accurate.
 struct UsageState {
-    /// Entries of the index that one look takes; their records are not read.
+    /// The number of entries that one scan of the expiry index reads. Their records are not read.
     static let lookMax = 1_024
-    /// Questions that wait for a look; more are refused as overloaded.
+    /// The maximum number of requests that wait for a scan. Further ones are refused as overloaded.
     static let askersMax = 1_024
 
     var table: UsageTable
-    /// What the look under way is about.
+    /// The time up to which the current scan finds expired keys. Nil if no scan is running.
     var moment: WallTime?
     /// After a failed scan of the index, only a request starts another one before this time.
     var retryAt = Instant.start
-    /// Who waits until no key counts that had expired when they asked.
+    /// The requests for counts. Each waits until the keys that had expired when it arrived are no longer counted.
     var askers: [(bucket: ByteBuffer, target: ReplyTarget, at: WallTime)] = []
-    /// Since when partitions are scanned for their largest keys alone, and when that may begin again.
+    /// When the current rescan for the largest keys began. The next one may begin at `refillAt`.
     var refillBegan: Instant?
     var refillAt = Instant.start
 
     init(shape: MerkleShape) { self.table = UsageTable(shape: shape) }
 }
 
-/// Keeping the counts of keys true, and telling them (docs/internals/storage.md#counting-keys).
+/// Maintains and reports the key counts (docs/internals/storage.md#counting-keys).
 extension Node {
-    /// Writes the counts down for the next life, which takes them for true where the hash trees are still the same.
+    /// Stores the counts for the next incarnation, which uses them for the partitions whose Merkle trees are unchanged.
     mutating func checkpointUsage() {
         let forest = self.trees.forest
-        // Without counts, the next start scans all objects. A restart therefore does not hide the damage.
+        // A damaged store saves no counts, so the next start scans all objects and finds the damage again.
         let table = self.disk.isDamaged ? UsageTable(shape: forest.shape) : self.usage.table
         let document = table.document { forest.root(of: $0) }
         self.store(.keep(self.diskTag(.note), document: .usage, document))
     }
 
-    /// Takes keys out of the counts that have expired, and answers who has waited for that.
+    /// Subtracts expired keys from the counts, and answers the requests that have waited for this.
     mutating func continueUsage() {
         if let began = self.usage.refillBegan, self.usage.table.wanted.isEmpty {
-            // A twentieth of the time at most, however often somebody asks.
+            // Rescans take at most a twentieth of the time, however often the largest keys are requested.
             self.usage.refillAt = self.now.instant.advanced(by: self.now.instant.since(began) * 20)
             self.usage.refillBegan = nil
         }
@@ -53,7 +53,7 @@ extension Node {
         self.answerCounts()
     }
 
-    /// The index has named keys that have expired.
+    /// Handles a page of expired keys from the expiry index.
     mutating func onExpiredCounted(_ outcome: StorageOutcome) {
         guard let moment = self.usage.moment.take() else { return }
         guard case .listed(let page) = outcome else {
@@ -68,7 +68,7 @@ extension Node {
         if !page.isComplete || !self.usage.askers.isEmpty { self.continueUsage() }
     }
 
-    /// Somebody asks for `KeyCounts`, and the transactions are over that were here before.
+    /// Handles a request for `KeyCounts`, after the transactions that preceded it have ended.
     mutating func countKeys(of bucket: ByteBuffer, _ target: ReplyTarget) {
         guard self.usage.askers.count < UsageState.askersMax else { return self.answer(target, .failed(.overloaded)) }
         self.usage.askers.append((bucket, target, self.now.wall))
@@ -87,7 +87,7 @@ extension Node {
         }
     }
 
-    /// The counts as they are now. They include keys that have expired since the last tick, and no prepared writes.
+    /// The current counts. They still include keys that have expired since the last tick, and exclude prepared writes.
     mutating func keyCounts(of bucket: ByteBuffer) -> KeyCounts {
         var counts: [KeyCounts.Count?] = []
         for partition in 0..<self.options.partitionCount {

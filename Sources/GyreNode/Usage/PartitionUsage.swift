@@ -4,25 +4,23 @@ import GyreMessages
 package import GyreStorage
 import NIOCore
 
-/// What some records come to. Pure value.
+/// The totals of a group of records.
 package struct Usage: Hashable, Sendable {
-    /// The keys that a read would find, and those of them that have a TTL.
+    /// The number of keys that a read would find, and the number of those that have a TTL.
     package var (keys, expiring) = (0, 0)
-    /// The bytes of names and records; what has expired counts until it is collected.
+    /// The size of the names and records. Expired records count until they are collected.
     package var bytes = 0
-    /// The sum of the tokens of `keys`.
+    /// The sum of the tokens of the counted keys.
     package var mark: UInt64 = 0
 
-    /// That of nothing.
     package init() {}
 
-    /// Adds up.
     package mutating func add(_ other: Usage) {
         (self.keys, self.expiring) = (self.keys + other.keys, self.expiring + other.expiring)
         (self.bytes, self.mark) = (self.bytes + other.bytes, self.mark &+ other.mark)
     }
 
-    /// One key more, or with a `sign` of -1 one less.
+    /// Adds a key to the totals, or subtracts it if `sign` is -1.
     mutating func count(_ token: Token, expires: Bool, sign: Int) {
         self.keys += sign
         if expires { self.expiring += sign }
@@ -30,17 +28,17 @@ package struct Usage: Hashable, Sendable {
     }
 }
 
-/// A key among the largest.
+/// One of the largest keys.
 package struct LargeKey: Sendable {
-    /// Its name, in memory of its own.
+    /// The key's name, copied so that it does not retain a larger buffer.
     package let name: ObjectName
     /// Its size and type.
     package let footprint: Footprint
 }
 
-/// What the records of one partition come to, by bucket, and the largest of them. Pure value.
+/// The totals of one partition for each bucket, and the partition's largest keys.
 struct PartitionUsage: Sendable {
-    /// How much one partition may keep, so that all together stay within some tens of MiB whatever Q is.
+    /// The limits per partition, which keep the total memory within tens of MiB for any number of partitions.
     struct Limits: Sendable {
         let buckets: Int
         let mixed: Int
@@ -53,13 +51,13 @@ struct PartitionUsage: Sendable {
         }
     }
 
-    /// The records of one bucket; the empty name stands for all that had no room for their own.
+    /// The totals of one bucket. The row with the empty name is shared by all buckets that exceed the limit on rows.
     struct Row: Sendable {
         let bucket: ByteBuffer
         var usage = Usage()
     }
 
-    /// A record with `hasMixedEnds`. Its row has its bytes; whether it is a key is decided when somebody asks.
+    /// A record with `hasMixedEnds`. Its bytes are in its row, but whether it counts as a key is decided at query time.
     struct Mixed: Sendable {
         let bucket: ByteBuffer
         let token: Token
@@ -67,22 +65,22 @@ struct PartitionUsage: Sendable {
         let endByRules: UInt64
     }
 
-    /// Sorted by bucket; none without bytes.
+    /// The rows, sorted by bucket. A row is removed when it has no bytes.
     var rows: [Row] = []
-    /// By digest.
+    /// The records with mixed ends, by digest.
     var mixed: [UInt64: Mixed] = [:]
-    /// The largest first.
+    /// The largest keys, in descending order of size.
     var largest: [LargeKey] = []
-    /// No record that is missing from `largest` has more bytes than this, or than `Footprint.largeBytes`.
+    /// A record that is missing from `largest` is no larger than the maximum of this and `Footprint.largeBytes`.
     var floor: UInt32 = 0
-    /// Whether a record had no room in `mixed`, and whether one could not be read. Either makes the counts wrong.
+    /// Whether a record did not fit in `mixed`, and whether a record could not be read. Either makes the counts wrong.
     var (hasOverflowed, hasUnreadable) = (false, false)
 
     var isExact: Bool { !self.hasOverflowed && !self.hasUnreadable }
 
     // MARK: - Changes
 
-    /// Counts a record. With `isOver` its only version has expired.
+    /// Counts a record. `isOver` means that its only version has expired.
     mutating func add(_ name: ObjectName, _ footprint: Footprint, _ digest: UInt64, isOver: Bool, _ limits: Limits) {
         let row = self.rowToGrow(name.bucket, limits)
         self.count(name, footprint, isOver: isOver, in: row, sign: 1)
@@ -100,7 +98,7 @@ struct PartitionUsage: Sendable {
         }
     }
 
-    /// Takes back what `add` did, but for `largest`.
+    /// Reverses `add`, except that `largest` is not updated.
     mutating func remove(_ name: ObjectName, _ footprint: Footprint, _ digest: UInt64, isOver: Bool) {
         guard let row = self.row(of: name.bucket) else { return }
         self.count(name, footprint, isOver: isOver, in: row, sign: -1)
@@ -108,7 +106,7 @@ struct PartitionUsage: Sendable {
         if self.rows[row].usage.bytes <= 0 { self.rows.remove(at: row) }
     }
 
-    /// The index of endings has come to the record with `digest`.
+    /// Stops counting the record with `digest` as a key, because the scan of the expiry index has reached it.
     mutating func expire(_ name: ObjectName, _ digest: UInt64) {
         guard self.mixed[digest] == nil, let row = self.row(of: name.bucket) else { return }
         self.rows[row].usage.count(name.token, expires: true, sign: -1)
@@ -123,7 +121,7 @@ struct PartitionUsage: Sendable {
 
     // MARK: - Rows
 
-    /// The row that has the records of `bucket`, if any may.
+    /// The index of the row that would contain the records of `bucket`, or nil if there is none.
     func row(of bucket: ByteBuffer) -> Int? {
         let (index, isFound) = self.search(bucket)
         if isFound { return index }
@@ -132,13 +130,13 @@ struct PartitionUsage: Sendable {
 
     private var isCrowded: Bool { self.rows.first?.bucket.readableBytes == 0 }
 
-    /// A Redis database always has a row of its own.
+    /// Whether `bucket` is a Redis database, which always gets its own row.
     private static func isDatabase(_ bucket: ByteBuffer) -> Bool { SiblingRule.standard(of: bucket) == .lastWriteWins }
 
     private mutating func rowToGrow(_ bucket: ByteBuffer, _ limits: Limits) -> Int {
-        // As long as there is a shared row, it may have records of this bucket.
+        // If a shared row exists, it may already contain records of this bucket, so it is used.
         if let row = self.row(of: bucket) { return row }
-        // A slice would keep the whole message alive that brought it.
+        // The name is copied, because a slice would retain the whole message that contained it.
         let hasRoom = self.rows.count < limits.buckets || Self.isDatabase(bucket)
         let name = hasRoom ? ByteBuffer(bytes: bucket.readableBytesView) : ByteBuffer()
         let index = self.search(name).index
@@ -160,7 +158,7 @@ struct PartitionUsage: Sendable {
         a.withUnsafeReadableBytes { a in b.withUnsafeReadableBytes { a.lexicographicallyPrecedes($0) } }
     }
 
-    // MARK: - The largest
+    // MARK: - The largest keys
 
     var hasLargeCollection: Bool { self.largest.contains { $0.footprint.isLargeCollection } }
 
@@ -185,7 +183,7 @@ struct PartitionUsage: Sendable {
 }
 
 extension ObjectName {
-    /// The same in memory of its own.
+    /// A copy that has its own memory, and therefore does not retain a larger buffer.
     var copied: ObjectName {
         let (bucket, key) = (self.bucket.readableBytesView, self.key.readableBytesView)
         return (try? ObjectName(bucket: ByteBuffer(bytes: bucket), key: ByteBuffer(bytes: key))) ?? self

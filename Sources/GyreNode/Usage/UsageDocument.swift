@@ -5,14 +5,15 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// The document that keeps a `UsageTable` over a clean stop, frozen (docs/internals/storage-format.md).
+/// The document that preserves a `UsageTable` across a clean shutdown. Its format is frozen
+/// (docs/internals/storage-format.md).
 ///
-/// It names the root of each partition's hash tree, and is true of those partitions alone whose root is still the same at the next start.
-/// So it does not matter which program changed the store in between.
+/// It records the root of each partition's Merkle tree, and is valid only for partitions whose root is unchanged at the
+/// next start. It is therefore safe even if another program version has changed the store since.
 extension UsageTable {
     private static let version: UInt8 = 1
 
-    /// What is known now; `root` says that of a partition's tree, nil when there is none.
+    /// Encodes the table. `root` returns the root of a partition's tree, or nil if it has none.
     func document(root: (Int) -> UInt64?) -> ByteBuffer {
         var writer = ByteWriter()
         writer.writeInteger(Self.version)
@@ -30,7 +31,7 @@ extension UsageTable {
         return writer.finish()
     }
 
-    /// Takes in what a document says of partitions whose root is still the same. What is refused changes nothing.
+    /// Loads the partitions whose root is unchanged from a document. An invalid document leaves the table unchanged.
     mutating func read(_ document: ByteBuffer, root: (Int) -> UInt64?) throws(DecodeError) {
         var rest = ByteReader(document)
         guard try rest.readFixed(as: UInt8.self) == Self.version,
@@ -52,7 +53,7 @@ extension UsageTable {
 }
 
 extension PartitionUsage {
-    /// No count comes near this, and sums of such fit.
+    /// The limit on decoded counts. Real counts are far below it, and sums of such numbers cannot overflow.
     private static let numberMax = 1 << 46
 
     fileprivate func encode(into writer: inout ByteWriter) {

@@ -5,22 +5,22 @@ import GyreRing
 import GyreStorage
 package import NIOCore
 
-/// What a node has in the partitions that it owns. Pure value.
+/// The totals of the partitions that a node owns.
 package struct NodeUsage: Sendable {
-    /// By bucket; under the empty name, all that had no room for their own.
+    /// The totals by bucket. The empty name covers all buckets that have no row of their own.
     package var buckets: [ByteBuffer: Usage] = [:]
-    /// The partitions that this is about, each with the sum of the tokens of its keys.
+    /// For each included partition, the sum of the tokens of its keys.
     package var marks: [Int: UInt64] = [:]
-    /// How many of the partitions that it owns are missing from it, since they have not been counted yet.
+    /// The number of owned partitions that are omitted because they have not been counted yet.
     package var uncounted = 0
 }
 
-/// What the process around a node tells operators about its keys.
+/// The key statistics that the shell reports to operators.
 extension Node {
-    /// Keys that expired so many milliseconds ago and are still counted make the counts worthless.
+    /// The counts are not reported if they still include keys that expired more than this many milliseconds ago.
     private static let lagMost: UInt64 = 2_000
 
-    /// Sums up those of its partitions that `isWanted` chooses.
+    /// Sums the usage of the owned partitions that `isWanted` selects.
     package mutating func sumUsage(where isWanted: (Int) -> Bool = { _ in true }) -> NodeUsage {
         var found = NodeUsage()
         let isBehind =
@@ -38,7 +38,8 @@ extension Node {
         return found
     }
 
-    /// The largest keys of its partitions, the largest first. Where one may be missing, the partition is scanned for the next time.
+    /// The largest keys in the owned partitions, in descending order. A partition whose ranking may lack a key is
+    /// rescanned for the next call.
     package mutating func largestKeys(_ count: Int) -> (keys: [LargeKey], isComplete: Bool) {
         let owned = (0..<self.options.partitionCount).filter { self.owns($0) }
         var keys = self.largeKeys(in: owned, bytesLeast: 0)
@@ -58,7 +59,7 @@ extension Node {
         return (keys, isComplete)
     }
 
-    /// The collections whose records have so many bytes or more, where this node is the first owner that can be reached.
+    /// The collections of at least `bytesLeast` bytes of which this node is the first reachable owner.
     package mutating func largeCollections(bytesLeast: Int) -> [LargeKey] {
         let own = (0..<self.options.partitionCount).filter { partition in
             self.usage.table.partitions[partition]?.largest.first.map { $0.footprint.bytes >= bytesLeast } ?? false
@@ -67,7 +68,7 @@ extension Node {
         return self.largeKeys(in: own, bytesLeast: bytesLeast).filter { $0.footprint.kind != nil }
     }
 
-    /// The large collections in its partitions, as far as these have been counted.
+    /// The large collections in the owned partitions that have been counted.
     package mutating func storedLargeCollections() -> [LargeKey] {
         let partitions = (0..<self.options.partitionCount).filter { partition in
             self.usage.table.partitions[partition]?.hasLargeCollection ?? false && self.owns(partition)
@@ -75,7 +76,7 @@ extension Node {
         return self.largeKeys(in: partitions, bytesLeast: 0).filter(\.footprint.isLargeCollection)
     }
 
-    /// Whether the counts show `name` as a large collection. They can lag behind the other owners.
+    /// Whether the local counts show `name` as a large collection. They can lag behind the other owners.
     mutating func storesLargeCollection(_ name: ObjectName) -> Bool {
         let partition = self.usage.table.shape.partition(of: name.token)
         return self.usage.table.partitions[partition]?.isLargeCollection(name) ?? false
@@ -91,7 +92,8 @@ extension Node {
         return keys
     }
 
-    /// Shows what the rows of a partition come to, in pieces, or only the row that has one bucket; false where this node cannot say.
+    /// Calls `body` with the totals of a partition, or only those of the row that contains `bucket`. One bucket may
+    /// take several calls. Returns false if this node has no exact counts.
     mutating func visitUsage(of partition: Int, only bucket: ByteBuffer?, _ body: (ByteBuffer, Usage) -> Void) -> Bool {
         guard self.speaks(for: partition), let usage = self.usage.table.partitions[partition], usage.isExact else {
             return false
@@ -109,7 +111,7 @@ extension Node {
         return true
     }
 
-    /// When a key ends, by how its bucket reads siblings now.
+    /// When a key expires, given the way in which its bucket currently merges siblings.
     private mutating func end(_ end: UInt64, byRules: UInt64, in bucket: ByteBuffer) -> UInt64 {
         end != byRules && self.mergesByRules(in: bucket) ? byRules : end
     }
@@ -118,7 +120,7 @@ extension Node {
         self.ring.owners(of: PartitionID(index: partition)).contains(self.me)
     }
 
-    /// Whether a read of the partition would be answered from this disk.
+    /// Whether this node's disk would serve a read of the partition.
     private func speaks(for partition: Int) -> Bool {
         self.options.trees.isOn && self.owns(partition)
             && !self.isRebuilding(self.usage.table.shape.tokens(of: partition).lowerBound)

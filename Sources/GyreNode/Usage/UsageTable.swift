@@ -2,13 +2,14 @@ import GyreBase
 import GyreMerkle
 import GyreStorage
 
-/// Keys and bytes of each bucket in each partition (docs/internals/storage.md#counting-keys). It follows changes and
-/// scans in the same order as the hash trees do. Pure value with one owner.
+/// The keys and bytes of each bucket in each partition (docs/internals/storage.md#counting-keys). The table receives
+/// changes and scans in the same order as the Merkle trees.
 ///
-/// A key that expires is counted until a look at the index of endings has passed it. Invariant: a record of one version counts as a key
-/// exactly if it lies at `place` or behind it in that index, or not in it at all; none of those ends before `soonest`.
+/// An expiring key is counted until a scan of the expiry index (the index of endings) has passed it. Invariant: a
+/// record with one version counts as a key if and only if it is at or after `place` in that index, or is not in the
+/// index. No such record expires before `soonest`.
 struct UsageTable: Sendable {
-    /// A partition that a scan has come through as far as `nextLeaf`.
+    /// The partial counts of a partition whose scan has reached `nextLeaf`.
     struct Recount: Sendable {
         var usage = PartitionUsage()
         var nextLeaf = 0
@@ -16,16 +17,16 @@ struct UsageTable: Sendable {
 
     let shape: MerkleShape
     let limits: PartitionUsage.Limits
-    /// By partition; nil where it is not known.
+    /// The counts of each partition, or nil if they are unknown.
     var partitions: [PartitionUsage?]
-    /// By partition: what takes the place of that, once the scan is through.
+    /// For each partition, the counts that will replace those in `partitions` when its scan completes.
     private var recounts: [Recount?]
-    /// The partitions that wait for a scan, the next one last.
+    /// The partitions that wait for a scan. The last one is scanned next.
     private(set) var wanted: [Int]
     var place = EndingPlace(.firstExpiry)
     var soonest = UInt64.max
 
-    /// Nothing is known.
+    /// Creates a table in which every partition still needs a scan.
     init(shape: MerkleShape) {
         self.shape = shape
         self.limits = PartitionUsage.Limits(partitionCount: shape.partitionCount)
@@ -36,29 +37,29 @@ struct UsageTable: Sendable {
 
     // MARK: - Whole partitions
 
-    /// The partition has just what `usage` says.
+    /// Sets the counts of a partition, and cancels its scan.
     mutating func set(_ partition: Int, to usage: PartitionUsage = PartitionUsage()) {
         (self.partitions[partition], self.recounts[partition]) = (usage, nil)
         if let index = self.wanted.lastIndex(of: partition) { self.wanted.remove(at: index) }
     }
 
-    /// Something has changed in the partition, and nobody knows what.
+    /// Discards the counts of a partition after an unknown change, and schedules a scan.
     mutating func forget(_ partition: Int) {
         (self.partitions[partition], self.recounts[partition]) = (nil, nil)
         self.want(partition)
     }
 
-    /// The partition is to be scanned, and what is known holds until then.
+    /// Schedules a scan of a partition. Its current counts remain in use until then.
     mutating func want(_ partition: Int) {
         if !self.wanted.contains(partition) { self.wanted.insert(partition, at: 0) }
     }
 
-    /// Where the scan of a partition goes on.
+    /// The leaf at which the scan of a partition continues.
     func nextLeaf(of partition: Int) -> Int { self.recounts[partition]?.nextLeaf ?? 0 }
 
     // MARK: - Changes and scans
 
-    /// A write has changed a record. On the path of every put.
+    /// Applies a change of a record to the counts. This runs for every put.
     mutating func onChange(_ change: RecordChange, of name: ObjectName) {
         let (old, new) = change.footprints
         let partition = self.shape.partition(of: name.token)
@@ -72,7 +73,7 @@ struct UsageTable: Sendable {
         let (wasOver, isOver, limits) = (self.isOver(name, old), self.admit(name, new), self.limits)
         self.change(at: name.token) { usage in
             if old.bytes >= Footprint.largeBytes { usage.unrank(name) }
-            // In this order the only key of a bucket keeps its row.
+            // Add before removing, so that a bucket with a single key keeps its row.
             if new.isLive { usage.add(name, new, change.after.rawValue, isOver: isOver, limits) }
             if old.isLive { usage.remove(name, old, digest, isOver: wasOver) }
         }
@@ -80,7 +81,8 @@ struct UsageTable: Sendable {
         if self.partitions[partition]?.mixed.count ?? 0 <= limits.mixed / 2 { self.want(partition) }
     }
 
-    /// A scan of `leaves` has found these objects. Any scan counts that begins a partition or goes on with it, so the scrub counts anew.
+    /// Counts the objects that a scan of `leaves` has found. Any scan that starts or continues a partition is used, so
+    /// the scrub also recounts.
     mutating func onScanned(_ partition: Int, leaves: Range<Int>, _ objects: [ListedObject]) {
         guard leaves.lowerBound == 0 || leaves.lowerBound == self.recounts[partition]?.nextLeaf else { return }
         var usage =
@@ -113,29 +115,31 @@ struct UsageTable: Sendable {
             && !self.place.isReached(by: name, Ending(rawValue: footprint.end))
     }
 
-    /// Whether a record that comes is over already; if not, a look has to come by at its end.
+    /// Returns whether the expiry scan has already passed a new record. If not, ensures that a scan runs when it
+    /// expires.
     private mutating func admit(_ name: ObjectName, _ footprint: Footprint) -> Bool {
         guard !self.isOver(name, footprint) else { return true }
         if !footprint.hasMixedEnds { self.soonest = min(self.soonest, footprint.end) }
         return false
     }
 
-    /// What to ask the index so that no key counts that has expired by `now`; nil if none does. One look at a time.
+    /// Returns the range of the expiry index to scan for keys that have expired by `now`, or nil if there are none.
+    /// Only one scan may run at a time.
     mutating func nextLook(at now: WallTime, countMax: Int) -> EndingRange? {
         if self.place.ending.rawValue > now.milliseconds + Self.setBackMost {
-            // Keys that had expired are back, and the index does not lead back to them all.
+            // The clock was set back, so expired keys are live again. The index cannot find all of them, so recount.
             self = UsageTable(shape: self.shape)
         }
         guard self.soonest <= now.milliseconds else { return nil }
-        // What was removed from the index before that would be passed entry by entry.
+        // Skip ahead, or the scan would step through every entry that was deleted from the index before `soonest`.
         if self.place.ending.rawValue < self.soonest { self.place = EndingPlace(Ending(rawValue: self.soonest)) }
         return .passed(from: self.place, before: now, countMax: countMax)
     }
 
-    /// By so many milliseconds the counts may be ahead of a clock that was set back.
+    /// How many milliseconds the clock may be set back before the counts are discarded.
     private static let setBackMost: UInt64 = 1_000
 
-    /// The index has answered the look at what expired by `moment`.
+    /// Applies the result of a scan for the keys that had expired by `moment`.
     mutating func onLooked(_ page: ObjectPage, at moment: WallTime) {
         for entry in page.entries {
             self.change(at: entry.name.token) { $0.expire(entry.name, entry.digest?.rawValue ?? 0) }
@@ -147,7 +151,7 @@ struct UsageTable: Sendable {
 }
 
 extension PartitionUsage {
-    /// Lets `body` change it where it lies, also within an optional.
+    /// Lets `body` modify the value in place, even inside an optional.
     @inline(__always)
     fileprivate mutating func apply(_ body: (inout PartitionUsage) -> Void) { body(&self) }
 }
