@@ -1,18 +1,20 @@
-/// Gives each partition min(N, nodes) distinct owners: the first nodes clockwise on the virtual-node ring, in distinct
-/// zones first, none above its bound on load (bounded load after Mirrokni, Thorup and Zadimoghaddam,
-/// "Consistent Hashing with Bounded Loads", SODA 2018).
+/// Assigns min(N, nodes) distinct owners to each partition. The owners are the first nodes clockwise on the
+/// virtual-node ring, preferring distinct zones and skipping nodes that have reached their load cap (Mirrokni, Thorup
+/// and Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018).
 ///
-/// Who yields when a node is full decides how much moves later. Here it is deferred acceptance (Gale and Shapley,
-/// 1962): a partition asks nodes in clockwise order, and a full node keeps those to which it comes first on their
-/// walk and turns the others away. The result does not depend on the order of asking, and a node that joins or leaves
-/// disturbs only the partitions that it gains or loses and the few that these displace. Deciding in order of
-/// partitions instead moved up to a tenth more in the same measurements.
-/// Ranking the nodes by a hash of the partition and the node also moves more data than the walk around a ring.
+/// The choice of partition that a full node rejects determines how much data moves later. This type uses deferred
+/// acceptance (Gale and Shapley, 1962). A partition asks nodes in clockwise order, which is called its *walk*. A full
+/// node keeps the partitions on whose walks it comes earliest, and rejects the others. The result does not depend on
+/// the order of asking. A node that joins or leaves affects only the partitions that it gains or loses, and the few
+/// that these displace.
+///
+/// Assigning partitions in index order moved up to a tenth more data in measurements. Ranking the nodes by a hash of
+/// the partition and the node also moves more data.
 struct Placement {
-    /// Owners as indexes of members, `ownersPerPartition` for each partition, in order of preference.
+    /// The owners as indexes into the members: `ownersPerPartition` for each partition, in order of preference.
     private(set) var owners: [Int] = []
 
-    /// A partition that a node holds; the greatest is the first to be turned away.
+    /// A partition that a node has accepted. A full node rejects its greatest claim first.
     private struct Claim: Comparable {
         let rank: Int
         let distance: UInt64
@@ -26,14 +28,14 @@ struct Placement {
     private let partitionCount: Int
     private let replicas: Int
     private let zones: [Int]
-    /// Owners of one partition that may share a zone with another one.
+    /// How many owners of a partition may be in a zone that already has one of its owners.
     private let zoneSharesMax: Int
     private let caps: [Int]
     private let walkLength: Int
     private let walk: (nodes: [Int], distances: [UInt64])
     /// For each node a heap of claims, greatest first.
     private var claims: [[Claim]]
-    /// For each partition the ranks on its walk of the nodes that hold it, ascending.
+    /// For each partition, the positions of its owners on its walk, in ascending order.
     private var assignedRanks: [[Int]]
 
     /// - Parameter members: sorted by node; not empty.
@@ -52,7 +54,7 @@ struct Placement {
             replicas: self.replicas
         )
         self.caps = shares.caps
-        // Zones can make a partition pass over many nodes; without them 32 are far more than it ever asks.
+        // Zones can make a partition skip many nodes. Without zones, it asks far fewer than 32.
         self.walkLength = min(members.count, names.count > 1 ? 128 : 32)
         self.walk = VirtualNodes(members: members).walks(
             partitionCount: options.partitionCount, length: self.walkLength, nodeCount: members.count)
@@ -62,7 +64,7 @@ struct Placement {
         self.collect()
     }
 
-    /// Lets every partition ask until it has its owners or nobody is left to ask.
+    /// Lets each partition ask nodes until it has enough owners or its walk is exhausted.
     private mutating func accept() {
         var waiting = Array((0..<self.partitionCount).reversed())
         while let partition = waiting.popLast() {
@@ -73,8 +75,8 @@ struct Placement {
         }
     }
 
-    /// Finds the next owner of `partition`; returns the partition that lost one by it (itself for none), or nil when
-    /// no node on the walk takes it.
+    /// Finds the next owner of `partition`. Returns the partition that was displaced, `partition` itself if none was,
+    /// or nil if no node on the walk accepts it.
     private mutating func ask(for partition: Int) -> Int? {
         let start = partition * self.walkLength
         for rank in 0..<self.walkLength where self.mayLock(rank, partition) {
@@ -101,7 +103,7 @@ struct Placement {
         self.assignedRanks[partition].insert(rank, at: place)
     }
 
-    /// Whether `partition` may have the node of `rank` beside those that it has.
+    /// Whether the node at `rank` can be added to the current owners of `partition`.
     private func mayLock(_ rank: Int, _ partition: Int) -> Bool {
         let start = partition * self.walkLength
         let zone = self.zones[self.walk.nodes[start + rank]]
@@ -133,7 +135,7 @@ struct Placement {
                     preconditionFailure("\(lists[partition]) of \(self.replicas) owners, \(self.zones.count) nodes")
                 }
                 if loads[best] < self.caps[best] || !self.swap(into: partition, free, &lists, &loads) {
-                    // Distinct owners and zones come before the bound on load.
+                    // Distinct owners and zones take priority over the load cap.
                     lists[partition].append(best)
                     loads[best] += 1
                 }
@@ -142,7 +144,7 @@ struct Placement {
         self.owners = lists.flatMap { $0 }
     }
 
-    /// Frees a place on one of the full nodes `wanted` by giving another partition a node with room instead.
+    /// Makes room on one of the full nodes in `wanted` by moving another partition to a node with spare capacity.
     private func swap(into partition: Int, _ wanted: [Int], _ lists: inout [[Int]], _ loads: inout [Int]) -> Bool {
         let spare = self.zones.indices.filter { loads[$0] < self.caps[$0] }
         for step in 1..<self.partitionCount {
@@ -160,7 +162,7 @@ struct Placement {
         return false
     }
 
-    /// Whether `node` may be an owner beside `nodes`.
+    /// Whether `node` can be added to the owners `nodes`.
     private func fits(_ node: Int, into nodes: [Int]) -> Bool {
         if nodes.contains(node) { return false }
         var used: [Int] = []

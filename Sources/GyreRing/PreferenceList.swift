@@ -1,13 +1,13 @@
 package import GyreBase
 
-/// One place in a preference list.
+/// One entry of a preference list.
 package enum Slot: Hashable, Sendable {
     /// An owner of the partition.
     case primary(NodeID)
     /// A node that takes a hint for an owner that cannot be reached (sloppy quorum, Dynamo §4.6).
     case fallback(NodeID, asFallbackFor: NodeID)
 
-    /// The node that requests for this place go to.
+    /// The node that receives the requests for this slot.
     package var node: NodeID {
         switch self {
         case .primary(let node): node
@@ -20,8 +20,8 @@ package enum Slot: Hashable, Sendable {
 package struct PreferenceList: Hashable, Sendable {
     /// The partition that the key is in.
     package let partition: PartitionID
-    /// One place for each owner, in the order of `Ring.owners(of:)`: the owner, or who stands in for it.
+    /// One slot for each owner, in the order of `Ring.owners(of:)`. A slot names the owner or its fallback node.
     package let slots: [Slot]
-    /// Owners that cannot be reached and that no healthy node is left to stand in for; they have no place.
+    /// Unreachable owners for which no healthy fallback node is left. They have no slot.
     package let unreachable: [NodeID]
 }

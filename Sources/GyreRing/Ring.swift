@@ -1,24 +1,23 @@
 package import GyreBase
 
-/// Which nodes own which partitions: a pure function of the member set, hence the same on every node.
+/// The assignment of partitions to nodes. It is a pure function of the members, so every node computes the same ring.
 ///
-/// Pure value; safe from any thread. Copies share storage.
+/// Copies share storage. Safe to use from any thread.
 package struct Ring: Sendable, Equatable {
-    /// The most members.
+    /// The maximum number of members.
     package static let membersMax = 1_024
 
-    /// The members, sorted by place.
+    /// The members, sorted by `RingMember.place`.
     package let members: [RingMember]
-    /// What the placement was computed with.
     package let options: RingOptions
-    /// XXH3 of the placement: equal on two nodes when and, but for chance, only when they agree who owns what.
+    /// The XXH3 hash of the placement. Two nodes compare it to check that they agree on all owners.
     package let hash: UInt64
     /// min(N, members).
     package let ownersPerPartition: Int
     private let flat: [NodeID]
     private let shift: UInt64
 
-    /// Computes the placement; the order of `members` does not matter, and there may be none.
+    /// Computes the placement. `members` may be empty and in any order.
     package init(members: [RingMember], options: RingOptions) throws(RingError) {
         guard members.count <= Ring.membersMax else {
             throw .tooManyMembers(members.count, countMax: Ring.membersMax)
@@ -52,9 +51,9 @@ package struct Ring: Sendable, Equatable {
         return self.flat[start..<start + self.ownersPerPartition]
     }
 
-    /// The owners of the partition of `token`, with a healthy node in the place of each that is not.
+    /// The owners of the partition of `token`, with each unhealthy owner replaced by a fallback node.
     ///
-    /// Fallbacks are the next distinct healthy nodes clockwise (Dynamo §4.6).
+    /// Fallback nodes are the next distinct healthy nodes clockwise (Dynamo §4.6).
     package func preferenceList(for token: Token, isHealthy: (NodeID) -> Bool) -> PreferenceList {
         let partition = self.partition(of: token)
         let owners = self.owners(of: partition)
@@ -91,16 +90,16 @@ package struct Ring: Sendable, Equatable {
         return nil
     }
 
-    /// How many of the Q × min(N, members) places `node` has, and how many there are.
+    /// How many of the Q × min(N, members) partition replicas `node` owns.
     package func share(of node: NodeID) -> RingShare {
         RingShare(owned: self.flat.count { $0 == node }, total: self.flat.count)
     }
 }
 
-/// A node's part of the ring as a ratio of whole places, so that no float reaches the core.
+/// A node's share of the ring. It is a ratio of integers, which keeps floating point out of the core.
 package struct RingShare: Hashable, Sendable {
-    /// Places that the node has.
+    /// The number of partition replicas that the node owns.
     package let owned: Int
-    /// Places there are.
+    /// The number of partition replicas in the ring.
     package let total: Int
 }

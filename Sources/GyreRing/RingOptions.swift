@@ -5,7 +5,6 @@ package struct PartitionID: Hashable, Comparable, Sendable, CustomStringConverti
     /// The slice, clockwise from token zero: 0 to Q − 1.
     package let index: Int
 
-    /// Wraps an index.
     package init(index: Int) { self.index = index }
 
     /// The index in decimal.
@@ -20,16 +19,15 @@ package struct RingMember: Hashable, Sendable {
     /// The highest weight.
     package static let weightMax = 1_000
 
-    /// Who it is.
     package let node: NodeID
-    /// The identity that its virtual nodes are computed from: its own, or that of the node whose place it has taken.
+    /// The ID from which the virtual nodes are computed: the node's own ID, or the ID of the node that it replaced.
     package let place: NodeID
-    /// How much it takes in proportion to others, 1 to 1,000.
+    /// The node's relative share of the data, from 1 to 1,000.
     package let weight: Int
-    /// Its failure domain; replicas are put into distinct ones first.
+    /// The node's failure domain. Replicas are placed in distinct zones where possible.
     package let zone: String
 
-    /// Wraps the three; `Ring.init` checks them.
+    /// Does not validate the values. `Ring.init` does.
     package init(node: NodeID, place: NodeID? = nil, weight: Int = 1, zone: String = "") {
         self.node = node
         self.place = place ?? node
@@ -38,19 +36,20 @@ package struct RingMember: Hashable, Sendable {
     }
 }
 
-/// What all nodes of a cluster must agree on for equal placement. Q is fixed when the cluster is created; N changes with the ring.
+/// The settings on which all nodes must agree to compute the same placement. Q is fixed when the cluster is created. N
+/// can be changed by a ring change.
 package struct RingOptions: Hashable, Sendable {
     /// The range of `partitionCount`.
     package static let partitionCountRange = 8...65_536
     /// The range of `replicas`.
     package static let replicasRange = 1...7
 
-    /// Q, a power of two.
+    /// Q, the number of partitions. It is a power of two.
     package let partitionCount: Int
     /// N, the number of owners of a partition.
     package let replicas: Int
 
-    /// Checks both.
+    /// Throws if either value is invalid.
     package init(partitionCount: Int = 1_024, replicas: Int = 3) throws(RingError) {
         guard RingOptions.partitionCountRange.contains(partitionCount), partitionCount.nonzeroBitCount == 1 else {
             throw .invalidPartitionCount(partitionCount, allowed: RingOptions.partitionCountRange)
@@ -62,19 +61,19 @@ package struct RingOptions: Hashable, Sendable {
         self.replicas = replicas
     }
 
-    /// R or W of a node once the ring says what N is: its setting as far as there are replicas, or else more than half of them.
+    /// The effective R or W for N = `replicas`: `setting` capped at N, or a majority if there is no setting.
     package static func quorumSize(setting: Int?, replicas: Int) -> Int { min(setting ?? replicas / 2 + 1, replicas) }
 }
 
 /// Why a ring cannot be computed; the payload holds the value and its limit.
 package enum RingError: Error, Hashable, Sendable {
-    /// Not a power of two, or outside the range.
+    /// The partition count is out of range or not a power of two.
     case invalidPartitionCount(Int, allowed: ClosedRange<Int>)
-    /// Outside the range.
+    /// The number of replicas is out of range.
     case invalidReplicas(Int, allowed: ClosedRange<Int>)
     /// A weight outside 1 to `weightMax`.
     case invalidWeight(Int, node: NodeID, weightMax: Int)
-    /// One node twice.
+    /// Two members have the same node ID or the same place.
     case duplicateMember(NodeID)
     /// More members than a ring may have.
     case tooManyMembers(Int, countMax: Int)

@@ -1,65 +1,62 @@
 package import GyreBase
 
-/// How far one node has come with a change of the ring; each stage includes the ones before it.
+/// A node's progress through a ring change. Each stage includes the earlier ones.
 ///
-/// On the wire and on disk: never renumber.
+/// The raw values are sent and stored. Never renumber them.
 package enum RingStage: UInt8, Hashable, Comparable, Sendable, CaseIterable {
-    /// It writes to the owners of both rings, and every write that it began otherwise is over.
+    /// The node writes to the owners of both rings, and all of its earlier writes have finished.
     case knows = 1
-    /// It holds all that was written before everybody knew, of every partition that it gains.
+    /// For each partition that it gains, the node has all data written before every participant reached `knows`.
     case synced = 2
-    /// It reads from the next ring, and every read that it began otherwise is over.
+    /// The node reads from the next ring, and all of its earlier reads have finished.
     case moved = 3
 
-    /// Earlier first.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// The word of one node about the change that goes on.
+/// The stage that one node has reported for the current ring change.
 package struct RingMark: Hashable, Sendable {
-    /// Whose word it is.
     package let node: NodeID
-    /// How far the node has come.
     package var stage: RingStage
 
-    /// Joins the two.
     package init(node: NodeID, stage: RingStage) {
         self.node = node
         self.stage = stage
     }
 }
 
-/// Who owns ranges by now, who shall next, and how far every node concerned has come
+/// The current owners, the proposed next owners, and each participant's progress through the change
 /// (docs/internals/ring.md).
 ///
-/// Version 0 means that the cluster is still forming: then the owners follow from the member records, and `base` is empty.
-/// A later version is decided once, because its proposal needs the word of every owner of the version before.
-/// Pure value; safe from any thread.
+/// Version 0 means that the cluster is still forming. The owners are then derived from the member records, and `base`
+/// is empty. Each later version is decided only once, because its proposal needs a mark from every owner of the
+/// previous version. Safe to use from any thread.
 package struct RingState: Hashable, Sendable {
-    /// The highest version: out of reach when it rises by one, far from overflow when forged.
+    /// The highest version. Normal increments never reach it, and a forged value stays far from overflow.
     package static let versionMax: UInt64 = 1 << 62
 
-    /// Counts the changes that are over.
+    /// The number of completed ring changes.
     package private(set) var version: UInt64
-    /// The owners, sorted by place; nobody while the version is 0.
+    /// The current owners, sorted by place. Empty while the version is 0.
     package private(set) var base: [RingMember]
-    /// The owners of `version` + 1, sorted by place; nil when no change goes on.
+    /// The owners of `version` + 1, sorted by place, or nil if no change is in progress.
     package private(set) var next: [RingMember]?
-    /// What nodes have said about `next`, sorted by node.
+    /// The stages that nodes have reported for `next`, sorted by node.
     package private(set) var marks: [RingMark]
-    /// N of `base`. Nil until somebody proposes to change it: so long it is a setting, which the handshake keeps equal on all nodes.
+    /// The N of `base`, or nil if no change of N has ever been proposed. While it is nil, N comes from the node's
+    /// settings, and the handshake ensures that all nodes use the same value.
     package private(set) var replicas: Int?
-    /// N of `next`, where that is another one.
+    /// The N of `next`, if it differs from `replicas`.
     package private(set) var nextReplicas: Int?
     /// The ID of the cluster. Nil until a change that proposed one is committed; it never changes after that.
     package private(set) var clusterID: ClusterID?
     /// The ID that `next` gives to a cluster that has none.
     package private(set) var nextClusterID: ClusterID?
 
-    /// A cluster that is forming.
+    /// Creates the state of a cluster that is still forming.
     package init() { self.init(version: 0, base: [], next: nil, marks: []) }
 
-    /// A state as it is; lists are sorted, and what belongs to a change is left out without `next`.
+    /// Sorts the lists. If `next` is nil, the other arguments that describe a change are ignored.
     package init(
         version: UInt64, base: [RingMember], next: [RingMember]?, marks: [RingMark] = [], replicas: Int? = nil,
         nextReplicas: Int? = nil, clusterID: ClusterID? = nil, nextClusterID: ClusterID? = nil
@@ -78,17 +75,17 @@ package struct RingState: Hashable, Sendable {
         members.sorted { ($0.place, $0.node) < ($1.place, $1.node) }
     }
 
-    /// Everybody whose word the change needs: the owners of both rings, sorted, each once.
+    /// The nodes that must report their progress: the owners of both rings, sorted and without duplicates.
     package var participants: [NodeID] {
         var nodes = self.base.map(\.node)
         for member in self.next ?? [] where !nodes.contains(member.node) { nodes.append(member.node) }
         return nodes.sorted()
     }
 
-    /// What `node` has said about the change; nil for nothing.
+    /// The stage that `node` has reported, or nil if it has reported none.
     package func stage(of node: NodeID) -> RingStage? { self.marks.first { $0.node == node }?.stage }
 
-    /// Whether both propose the same, or nothing.
+    /// Whether both states have the same proposal, or neither has one.
     package func hasProposal(of other: RingState) -> Bool {
         self.next == other.next && self.nextReplicas == other.nextReplicas && self.nextClusterID == other.nextClusterID
     }
@@ -96,7 +93,7 @@ package struct RingState: Hashable, Sendable {
     /// The committed ID, or else the proposed one.
     package var anyClusterID: ClusterID? { self.clusterID ?? self.nextClusterID }
 
-    /// What the rings of `base` and of `next` are computed with, where N is `setting` unless the state says it.
+    /// The options for the rings of `base` and `next`. N is `setting` unless the state records it.
     package func options(partitionCount: Int, setting: Int) throws(RingError) -> (base: RingOptions, next: RingOptions)
     {
         let replicas = self.replicas ?? setting
@@ -108,13 +105,13 @@ package struct RingState: Hashable, Sendable {
 
     // MARK: - Changes
 
-    /// From now on the state says what N is: `setting`, unless it says so already. A cluster that is forming has no N to keep.
+    /// Records `setting` as N, unless the state already records N or the cluster is still forming.
     package mutating func keep(replicas setting: Int) {
         if self.version > 0, self.replicas == nil { self.replicas = setting }
     }
 
-    /// Proposes the owners of the next version; only where none are proposed. Another N needs a state that says its own.
-    /// `clusterID` is ignored if the cluster has an ID.
+    /// Proposes the owners of the next version, unless a proposal already exists. `replicas` is ignored unless the
+    /// state records its current N. `clusterID` is ignored if the cluster has an ID.
     package mutating func propose(_ owners: [RingMember], replicas: Int? = nil, clusterID: ClusterID? = nil) {
         guard self.next == nil, self.version < Self.versionMax else { return }
         self = RingState(
@@ -122,7 +119,7 @@ package struct RingState: Hashable, Sendable {
             clusterID: self.clusterID, nextClusterID: clusterID)
     }
 
-    /// Notes the word of `node`, which never goes back; only while a change goes on.
+    /// Records that `node` has reached `stage`. A stage never decreases. Does nothing if no change is in progress.
     package mutating func mark(_ node: NodeID, _ stage: RingStage) {
         guard self.next != nil else { return }
         if let index = self.marks.firstIndex(where: { $0.node == node }) {
@@ -133,7 +130,7 @@ package struct RingState: Hashable, Sendable {
         }
     }
 
-    /// Makes `next` the base; only right when everybody has moved.
+    /// Makes `next` the base. Call this only when every participant has reached `moved`.
     package mutating func commit() {
         guard let next = self.next else { return }
         self = RingState(
@@ -143,16 +140,20 @@ package struct RingState: Hashable, Sendable {
 
     // MARK: - Merging
 
-    /// Takes in what another node knows.
+    /// Merges another node's state into this one.
     ///
-    /// The newer version wins as a whole. Within one version, marks of one proposal are united; of two proposals one that
-    /// `isDecided` wins, because everybody has said a word for it; of two that are not, nobody can act on either, so
-    /// both become their union, with the larger N and the larger cluster ID, and marks begin anew. Two clusters without IDs that were founded apart have
-    /// different owners in one version: the larger one wins as a whole, and the nodes of the other join it. States with different committed IDs are never merged.
+    /// - The state with the higher version replaces the other.
+    /// - If both have the same version and proposal, their marks are combined.
+    /// - Of two different proposals, a decided one wins, because every participant has accepted it.
+    /// - If neither is decided, no node can act on either. They are replaced by their union, with the larger N and the
+    ///   larger cluster ID, and the marks start again.
+    /// - Two separately founded clusters without IDs have different owners in the same version. The larger cluster's
+    ///   state wins, and the nodes of the other cluster join it.
     ///
-    /// A state that does not say its N is never merged with one that does: only its own node knows what it means, and has to `keep` that first.
+    /// States with different committed IDs are never merged. A state that records N is never merged with one that does
+    /// not. Only the node with the second state knows its N, so it must call `keep` first.
     ///
-    /// - Parameter isDecided: whether every participant has said `knows` or more about the proposal of a state.
+    /// - Parameter isDecided: whether every participant has reached at least `knows` for the proposal of a state.
     package mutating func merge(_ other: RingState, isDecided: (RingState) -> Bool) {
         if let mine = self.clusterID, mine != other.anyClusterID { return }
         if self.version > 0, (self.replicas == nil) != (other.replicas == nil) { return }
@@ -197,7 +198,7 @@ package struct RingState: Hashable, Sendable {
         self.next.map { Layout(owners: $0, replicas: self.nextReplicas, clusterID: self.nextClusterID) }
     }
 
-    /// Members of either list; of two accounts of one node the greater one, in an order that all nodes share.
+    /// The members of both lists. If a node is in both, the entry that is greater by `isBelow` is kept.
     private static func union(_ a: [RingMember], _ b: [RingMember]) -> [RingMember] {
         var united = a
         for member in b {
@@ -207,7 +208,7 @@ package struct RingState: Hashable, Sendable {
             }
             if united[index].isBelow(member) { united[index] = member }
         }
-        // Two nodes for one place: the one with the higher identity waits for the change after this one.
+        // If two nodes claim one place, the node with the higher ID waits for the following change.
         united = Self.sorted(united)
         var kept: [RingMember] = []
         for member in united where kept.last?.place != member.place { kept.append(member) }
@@ -223,7 +224,7 @@ package struct RingState: Hashable, Sendable {
 }
 
 extension RingMember {
-    /// Any total order that all nodes share.
+    /// An arbitrary total order that is the same on all nodes.
     fileprivate func isBelow(_ other: RingMember) -> Bool {
         if self.node != other.node { return self.node < other.node }
         if self.place != other.place { return self.place < other.place }

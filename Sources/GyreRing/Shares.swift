@@ -1,15 +1,17 @@
-/// How many places each node should have: in proportion to weight, as far as distinct nodes and zones allow.
+/// The number of partition replicas that each node should own.
 ///
-/// A node takes at most one place of a partition, hence at most Q. With at least as many zones as replicas a zone
-/// takes at most one; with fewer, every zone takes at least one. Within these bounds shares are proportional.
-/// Only IEEE products, sums and comparisons in a fixed order, so that every machine gets the same bits.
+/// A node owns at most one replica of a partition, and so at most Q in total. If there are at least N zones, a zone
+/// owns at most one replica of a partition. With fewer zones, every zone owns at least one. Within these bounds, shares
+/// are proportional to weight. The computation uses only IEEE arithmetic in a fixed order, so that every machine gets
+/// the same result.
 struct Shares {
-    /// The share of each node, in places.
+    /// The share of each node, in partition replicas.
     private(set) var places: [Double]
-    /// No node takes more: 1.05 × its share, rounded up where that stays within 1.06 ×. From 30 nodes down to 10 the
-    /// bound tightens to 1.005 ×: what few others may not take too much of, one node cannot have too little of, and
-    /// among few nodes that costs little movement. It is tighter, too, for a node with more than the mean share, whose
-    /// load strays less by itself.
+    /// The maximum load of each node: 1.05 times its share, rounded up if the result stays within 1.06 times.
+    ///
+    /// From 30 nodes down to 10, the factor tightens to 1.005. Capping a few nodes tightly also keeps any one of them
+    /// from being underloaded, and moves little data in a small cluster. The factor is also tighter for a node with
+    /// more than the mean share, because its load naturally varies less.
     let caps: [Int]
 
     init(weights: [Int], zones: [Int], zoneCount: Int, partitionCount: Int, replicas: Int) {
@@ -48,8 +50,8 @@ struct Shares {
         }
     }
 
-    /// `total` in proportion to `weights`, each part within its bounds: the level λ at which
-    /// Σ clamp(λ × weight, least, most) reaches `total`, found by halving.
+    /// Divides `total` in proportion to `weights`, keeping each part within its bounds. Uses bisection to find the
+    /// level λ at which Σ clamp(λ × weight, least, most) reaches `total`.
     private static func filled(total: Double, weights: [Double], least: Double, most: [Double]) -> [Double] {
         func parts(_ level: Double) -> [Double] {
             weights.indices.map { max(least, min(most[$0], level * weights[$0])) }

@@ -1,15 +1,17 @@
 internal import GyreBase
 
-/// The virtual-node ring (Dynamo §4.2): which nodes follow a point clockwise, nearest first.
+/// The virtual-node ring (Dynamo §4.2), which lists the nodes that follow a token clockwise.
 ///
-/// A node of weight w has `perWeight × w` virtual nodes, one at a random point of each of as many equal arcs. Spread
-/// like this they split the ring more evenly than independent points do, and every evenness that the ring has by
-/// itself need not be enforced by the bound on load, which is what moves partitions of nodes that nothing happened to.
+/// A node of weight w has `perWeight × w` virtual nodes. The ring is divided into that many equal arcs, and one virtual
+/// node is placed at a random point in each. This splits the ring more evenly than independent points do. An even ring
+/// needs fewer corrections from the load cap, and those corrections are what moves partitions between otherwise
+/// unaffected nodes.
 package struct VirtualNodes {
-    /// Measured for rings of 3 to 100 nodes: fewer make loads uneven, many more make arcs shorter than partitions and
-    /// the gain of spreading is lost. Part of the placement: another number is another ring.
+    /// The number of virtual nodes per unit of weight, measured for rings of 3 to 100 nodes. With fewer, loads are
+    /// uneven. With many more, arcs become shorter than partitions, and even spacing no longer helps. Changing this
+    /// number changes the placement.
     static let perWeight = 192
-    /// Bounds the work for heavy weights; above it all nodes have fewer in proportion.
+    /// Limits the work for large weights. Above this total, the counts of all nodes are reduced in proportion.
     static let countMax = 1 << 18
 
     private struct Point {
@@ -42,8 +44,8 @@ package struct VirtualNodes {
         self.points = points.sorted { ($0.token, $0.node) < ($1.token, $1.node) }
     }
 
-    /// For each of `partitionCount` equal slices, the first `length` distinct nodes clockwise from its start, and how
-    /// far away each is in units of 2^16 tokens.
+    /// For each partition, the first `length` distinct nodes clockwise from its start, and their distances in units of
+    /// 2^16 tokens.
     func walks(partitionCount: Int, length: Int, nodeCount: Int) -> (nodes: [Int], distances: [UInt64]) {
         var nodes: [Int] = []
         var distances: [UInt64] = []
