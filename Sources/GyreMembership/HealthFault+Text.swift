@@ -24,6 +24,6 @@ extension HealthFault {
         }
     }
 
-    /// The fault of the node with that name, in one sentence without its period.
+    /// Describes this fault of the node `name` in one sentence, without the final period.
     package func sentence(about name: String) -> String { "\(name) is degraded (\(self.rawValue)): \(self.symptom)" }
 }

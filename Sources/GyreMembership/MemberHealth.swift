@@ -9,9 +9,9 @@ package enum HealthFault: String, CaseIterable, Sendable {
     case slowNetwork = "slow-network"
     /// Most peers find it slow, and its process does not run for long periods.
     case pauses
-    /// It hears too few nodes for a read.
+    /// It can reach too few nodes for a read quorum.
     case isolated
-    /// Its disk or its speed has returned to normal a few seconds ago.
+    /// Its disk or its speed returned to normal only a few seconds ago.
     case recovering
 }
 

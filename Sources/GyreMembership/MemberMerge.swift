@@ -1,7 +1,7 @@
-/// How two records about one node become one. The least upper bound of both halves, hence commutative, associative
-/// and idempotent.
+/// Merges two records of the same node. The merge takes the least upper bound of the descriptions and of the opinions,
+/// so it is commutative, associative and idempotent.
 extension MemberRecord {
-    /// What follows from knowing both `self` and `other`, which must be about the same node.
+    /// Merges `self` and `other`, which must describe the same node.
     package func merged(with other: MemberRecord) -> MemberRecord {
         precondition(self.node == other.node, "merge of \(self.node) with \(other.node)")
         var result = other.describesLater(than: self) ? other : self
@@ -12,13 +12,14 @@ extension MemberRecord {
         return result
     }
 
-    /// Whether the opinion of `self` replaces that of `other`: a higher incarnation does, then the worse opinion
-    /// (SWIM §4.2, with `dead` bound to its incarnation so that a node can come back under its own identity).
+    /// Whether this record's opinion replaces the one in `other`. The higher incarnation wins, and then the worse
+    /// liveness (SWIM §4.2). Unlike in SWIM, `dead` applies to one incarnation only, so a node can return with the same
+    /// ID.
     func opinionOutweighs(_ other: MemberRecord) -> Bool {
         (self.incarnation, self.liveness.rawValue) > (other.incarnation, other.liveness.rawValue)
     }
 
-    /// Whether the fields that the owner writes are the same, whatever their version and however far its disk has come.
+    /// Whether both records have the same description, ignoring the record version and the lease number.
     func describesTheSame(as other: MemberRecord) -> Bool {
         self.name == other.name && self.address == other.address && self.zone == other.zone
             && self.weight == other.weight && self.state == other.state
@@ -26,20 +27,21 @@ extension MemberRecord {
             && (self.labels == other.labels || self.describingLabels == other.describingLabels)
     }
 
-    /// Whether the next life needs no other record than this one.
+    /// Whether both records have the same version and description, so that a change need not be persisted.
     func isKeptLike(_ other: MemberRecord) -> Bool {
         self.recordVersion == other.recordVersion && self.describesTheSame(as: other)
     }
 
-    /// Whether nothing but the word of how far the disk has come tells this record from `other`.
+    /// Whether the two records differ only in their lease numbers.
     func differsInLeaseOnly(from other: MemberRecord) -> Bool {
         self.labels != other.labels && self.incarnation == other.incarnation && self.liveness == other.liveness
             && self.isKeptLike(other)
     }
 
-    /// Whether the description of `self` replaces that of `other`: a higher version does. Two descriptions with one
-    /// version come from two lives of one identity; any total order will do that all nodes share. State comes last in
-    /// it, because `removed` may have overwritten it.
+    /// Whether this record's description replaces the one in `other`. The higher version wins.
+    ///
+    /// Two incarnations of a node can write different descriptions with the same version. Any total order that all
+    /// nodes share breaks that tie. The state is compared last, because `removed` may have overwritten it.
     private func describesLater(than other: MemberRecord) -> Bool {
         if self.recordVersion != other.recordVersion { return self.recordVersion > other.recordVersion }
         if self.address != other.address { return self.address > other.address }
@@ -50,7 +52,7 @@ extension MemberRecord {
         if self.labels != other.labels {
             let (mine, theirs) = (self.describingLabels, other.describingLabels)
             if mine != theirs { return theirs.lexicographicallyPrecedes(mine) }
-            // The disk has come further since: that is told without a new version.
+            // The lease number can rise without a new record version.
             if self.leased != other.leased { return other.leased.map { $0 < self.leased ?? 0 } ?? true }
             return other.labels.lexicographicallyPrecedes(self.labels)
         }

@@ -1,34 +1,34 @@
 package import GyreBase
 
-/// What part a node has in the cluster. Only the node itself or an operator changes it.
+/// A node's role in the cluster. Only the node itself or an operator changes it.
 ///
-/// On the wire and on disk: never renumber.
+/// The raw values are sent and stored. Never renumber them.
 package enum MemberState: UInt8, Hashable, Sendable, CaseIterable {
-    /// Has started and has not met the cluster yet; owns nothing.
+    /// The node has started but has not contacted the cluster yet. It owns no partitions.
     case joining = 1
     /// Owns its share of the ring.
     case normal = 2
-    /// Hands its ranges over; still owns them.
+    /// The node is handing over its partitions, and still owns them.
     case leaving = 3
-    /// Banned for good.
+    /// The node is permanently banned.
     case removed = 4
 
     /// Whether a member in this state has a share of the ring.
     package var ownsRanges: Bool { self == .normal || self == .leaving }
 }
 
-/// What the cluster believes about the reachability of a node: an opinion, which never moves ranges.
+/// The cluster's opinion on whether a node is reachable. A change of liveness never moves partitions.
 ///
-/// On the wire and on disk: never renumber. The order is that of SWIM §4.2: at one incarnation the worse opinion wins.
+/// Within one incarnation, the higher value wins (SWIM §4.2). The raw values are sent and stored. Never renumber them.
 package enum Liveness: UInt8, Hashable, Comparable, Sendable, CaseIterable {
-    /// Answers.
+    /// The node answers probes.
     case alive = 1
-    /// Did not answer somebody; has `suspicionTimeout` to refute.
+    /// The node failed a probe, and has `suspicionTimeout` to refute the suspicion.
     case suspect = 2
-    /// Did not refute, or said itself that it stops.
+    /// The node did not refute a suspicion in time, or announced that it is stopping.
     case dead = 3
 
-    /// Better first.
+    /// Orders from `alive` to `dead`.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
@@ -39,7 +39,6 @@ package struct MemberLabel: Hashable, Comparable, Sendable {
     /// Free text.
     package let value: String
 
-    /// Wraps a name and its value.
     package init(name: String, value: String) {
         self.name = name
         self.value = value
@@ -49,11 +48,12 @@ package struct MemberLabel: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { (a.name, a.value) < (b.name, b.value) }
 }
 
-/// All that one node knows about another: what spreads by gossip, is exchanged in full and is kept on disk.
+/// The information about one member that is gossiped, exchanged in full states, and stored on disk.
 ///
-/// Two halves that merge apart from each other: the *description* (everything under `recordVersion`) is written by its
-/// owner alone; the *opinion* (`incarnation`, `liveness`) is anybody's. `merged(with:)` is commutative, associative
-/// and idempotent, so records may arrive in any order and any number of times. Pure value; safe from any thread.
+/// A record has two halves, which merge independently. The *description* is every field that `recordVersion` covers,
+/// and only the member itself writes it. The *opinion* is `incarnation` and `liveness`, and any node can write it.
+/// `merged(with:)` is commutative, associative and idempotent, so records may arrive in any order and any number of
+/// times. Safe to use from any thread.
 package struct MemberRecord: Hashable, Sendable {
     /// The longest name in bytes.
     package static let nameBytesMax = 64
@@ -63,37 +63,38 @@ package struct MemberRecord: Hashable, Sendable {
     package static let softwareVersionBytesMax = 64
     /// The highest weight.
     package static let weightMax = 1_000
-    /// The most labels.
+    /// The maximum number of labels.
     package static let labelsMax = 16
     /// The longest label in UTF-8 bytes, name and value together.
     package static let labelBytesMax = 128
-    /// The highest record version and incarnation: out of reach when they rise by one, far from overflow when forged.
+    /// The highest record version and incarnation. Normal increments never reach it, and a forged value stays far from
+    /// overflow.
     package static let counterMax: UInt64 = 1 << 62
 
-    /// Whom the record is about; never changes.
+    /// The node that the record describes.
     package let node: NodeID
-    /// What people call the node.
+    /// The node's human-readable name.
     package var name: String
-    /// Where its peers dial it.
+    /// The address at which peers connect to the node.
     package var address: PeerAddress
-    /// Its failure domain; empty when there is only one.
+    /// The node's failure domain. Empty if the cluster has only one.
     package var zone: String
-    /// Its share of the ring in proportion to others, 1 to 1,000.
+    /// The node's relative share of the ring, from 1 to 1,000.
     package var weight: Int
-    /// Its part in the cluster; `removed` wins over every record version.
+    /// The node's role in the cluster. `removed` wins a merge regardless of the record version.
     package var state: MemberState
-    /// Raised by the owner with every change of the fields above and of `softwareVersion` and `labels`.
+    /// The node increments this whenever it changes the fields above, `softwareVersion` or `labels`.
     package var recordVersion: UInt64
-    /// Raised by the owner to refute an opinion about it (SWIM §4.2), and with every new life.
+    /// The node increments this at every start, and to refute an opinion about itself (SWIM §4.2).
     package var incarnation: UInt64
-    /// The opinion that goes with `incarnation`.
+    /// The node's liveness in `incarnation`.
     package var liveness: Liveness
     /// The version of Gyre that the node runs.
     package var softwareVersion: String
-    /// What its operator attached, sorted by name.
+    /// The node's labels, sorted by name.
     package var labels: [MemberLabel]
 
-    /// A record as it is; `validated()` is the check for those from outside.
+    /// Does not validate the fields. Call `validated()` on records from external sources.
     package init(
         node: NodeID,
         name: String,
@@ -120,7 +121,7 @@ package struct MemberRecord: Hashable, Sendable {
         self.labels = labels.sorted()
     }
 
-    /// Itself, when every field is within its limits.
+    /// Returns the record, or throws if a field is outside its limits.
     package func validated() throws(MembershipError) -> MemberRecord {
         guard self.node.rawValue != 0 else { throw .zeroNode }
         guard MemberRecord.isName(self.name) else {

@@ -1,34 +1,43 @@
 package import GyreBase
 
-/// Who is in the cluster and who can be reached, as one node sees it (SWIM).
+/// One node's view of the cluster's members and their liveness, maintained with the SWIM protocol.
 ///
-/// A pure machine: every input takes the time and a random generator, and appends what the shell must do to `effects`.
-/// Sources: SWIM (Das, Gupta, Motivala, DSN 2002), Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018).
+/// This is a pure state machine. Each input takes the time and a random number generator, and appends work for the
+/// shell to `effects`. It is not shared between threads. Sources: SWIM (Das, Gupta, Motivala, DSN 2002) and Lifeguard
+/// (Dadgar, Phillips, Currey, DSN-W 2018). docs/internals/membership.md explains the following differences.
 ///
-/// Deviations from SWIM: in a cluster of up to `probeAllMax + 1` nodes everybody is probed in each period, in a larger one
-/// a fixed number; the direct ping is repeated together with the indirect ones; messages ride on the peer connections,
-/// and a lost connection is a failed probe; full states are exchanged at first contact and from time to
-/// time; fresh news does not wait for the next probe; the dead are pinged and dialled for ever, because an outage rarely
-/// means a departure, and `dead` is bound to its incarnation, so that a node comes back under its own identity.
-/// Deviations from Lifeguard: accusations are messages of their own, because a record has no room for who suspects; log₁₀ n
-/// is rounded to whole bits; a process that stood still forgives what expired meanwhile; a suspect that is heard, even
-/// through others, gets more time; it is pinged by its accusers until it refutes. `docs/internals/membership.md` says why.
-/// A value with one owner; not shared between threads.
+/// Differences from SWIM:
+///
+/// - With up to `probeAllMax + 1` nodes, every peer is probed in each period. Larger clusters probe a fixed number.
+/// - The direct ping is repeated together with the indirect pings.
+/// - Messages use the peer connections, and a lost connection counts as a failed probe.
+/// - Full states are exchanged at first contact and then periodically.
+/// - Updates are gossiped without waiting for the next probe.
+/// - Dead members are pinged and dialled indefinitely, because an outage rarely means a departure.
+/// - `dead` applies to one incarnation only, so a node can return with the same ID.
+///
+/// Differences from Lifeguard:
+///
+/// - Accusations are separate messages, because a record has no field for the accusers.
+/// - log₁₀ n is estimated from the bit length of n.
+/// - A process that was paused ignores the timeouts that expired during the pause.
+/// - A suspect gets more time if it is heard from, even indirectly.
+/// - The accusers of a suspect ping it until it refutes the suspicion.
 package struct Membership: Sendable {
-    /// The most pings that wait for their ack on behalf of others.
+    /// The maximum number of pings in flight on behalf of other members.
     package static let relaysMax = 256
 
     /// This node's own record; its liveness is always `alive`.
     package internal(set) var me: MemberRecord
-    /// Changes exactly when the node, weight or zone of a member that owns ranges changes, or whether it owns any.
+    /// Incremented when a member starts or stops owning partitions, or when an owner's weight or zone changes.
     ///
-    /// It only rises, and counts for this node alone: two nodes compare their rings by `Ring.hash`.
+    /// The counter is local to this node. Two nodes compare their rings by `Ring.hash`.
     package internal(set) var ringVersion: UInt64 = 1
-    /// Records from outside that were refused because they break a limit.
+    /// The number of received records that were rejected for exceeding a limit.
     package internal(set) var recordsRefused: UInt64 = 0
 
     let options: MembershipOptions
-    /// Everybody else, sorted by node; `nodes` holds the same order for quick search.
+    /// All other members, sorted by node ID. `nodes` lists their IDs in the same order, for binary search.
     var peers: [Peer] = []
     var nodes: [NodeID] = []
     var seeds: [Seed]
@@ -42,25 +51,26 @@ package struct Membership: Sendable {
     var probeOrder: [NodeID] = []
     var sequence: UInt64 = 0
     var myNewsLeft = 0
-    /// Peers with `newsLeft` above zero, and peers that are suspects.
+    /// The number of peers with `newsLeft` above zero. `suspectCount` is the number of suspects.
     var freshCount = 0
     var suspectCount = 0
-    /// How many peers are removed. They are remembered, and neither probed nor waited for.
+    /// The number of removed peers. Their records are kept, but they are neither probed nor waited for.
     var removedCount = 0
-    /// How many peers are members.
+    /// The number of peers that are not removed, including dead ones.
     var livingCount: Int { self.peers.count - self.removedCount }
     var localHealth: LocalHealth
-    /// When the next answered probe lowers the score.
+    /// The earliest time at which an answered probe may lower the local health score again.
     var healthEasesAt = Instant.start
-    /// How far the disk has come; `me` has what the others were told of it.
+    /// The highest lease number on the local disk. `me` contains the number that was last published.
     var leaseCeiling: UInt64 = 0
     /// What other members remember about the disk; nil unless the lease number is withheld.
     package internal(set) var confirmation: DiskConfirmation?
-    /// Whether another node has said in this life what it knows.
+    /// Whether a peer has sent its state since this node started.
     package internal(set) var hasMet = false
-    /// When an address at which somebody claims to be this node is dialled next.
+    /// The earliest time for the next dial of another address that claims this node's ID.
     var claimDialAt = Instant.start
-    /// Foreign descriptions of this very node that outbid its own; an earlier life explains a few of them.
+    /// The number of received records that superseded this node's record with a different address. An earlier
+    /// incarnation can explain a few of them.
     var foreignClaims = 0
 
     let startedAt: Instant
@@ -69,24 +79,24 @@ package struct Membership: Sendable {
     var probeAt = Instant.start
     var gossipAt = Instant.start
     var stateAt = Instant.start
-    /// Full states that may be asked for at once, and when one more may be.
+    /// A token bucket that limits requests for full states. `stateTokenAt` is the time of the next refill.
     var stateTokens = MembershipOptions.stateRequestsMax
     var stateTokenAt = Instant.start
-    /// When a timer of a peer may be due; before that nobody looks at them one by one.
+    /// The earliest time at which a peer's timer may be due. The peers are not scanned before then.
     var scanAt = Instant.start
     var isStopped = false
-    /// Whether the identity whose place this node has taken is to be banned.
+    /// Whether to ban the node that this node has replaced.
     var retiresReplaced = false
     var ringChangePending = false
     var normalPending = false
     var persistPending = false
 
-    /// Starts a life of the node.
+    /// Starts a new incarnation of the node.
     ///
     /// - Parameters:
-    ///   - me: the node as configured. Versions, and a state that owns ranges, are taken over from `known`.
-    ///   - seeds: where other members should be; the node's own address among them is ignored.
-    ///   - known: what the last `persist` kept; records that break a limit are ignored.
+    ///   - me: the node as configured. Its versions, and a state that owns partitions, are restored from `known`.
+    ///   - seeds: the addresses of other members. The node's own address is ignored.
+    ///   - known: the records that the last `persist` stored. Invalid records are ignored.
     ///   - options: validated by the caller.
     package init(
         me: MemberRecord,
@@ -109,9 +119,9 @@ package struct Membership: Sendable {
             if valid.node == me.node {
                 self.succeedIncarnation(valid)
             } else {
-                // A suspicion of an earlier life has no timer in this one.
+                // The timer of a suspicion does not survive a restart.
                 if valid.liveness == .suspect { valid.liveness = .alive }
-                // What disks remember of each other proves nothing where all of them were put back from copies.
+                // Stored lease numbers of peers prove nothing, because all disks may have been restored from copies.
                 valid.note(leased: nil)
                 var peer = Peer(record: valid)
                 if valid.liveness == .dead { peer.deadSince = now }
@@ -129,7 +139,7 @@ package struct Membership: Sendable {
         for index in self.seeds.indices { self.seeds[index].dial.reset(at: now) }
     }
 
-    /// Does everything periodic; wants to be called about every 50 ms.
+    /// Runs all periodic work. Call this about every 50 ms.
     package mutating func tick(
         at now: Instant,
         random: inout SeededRandom,
@@ -152,7 +162,7 @@ package struct Membership: Sendable {
         self.finish(into: &effects)
     }
 
-    /// A dial of `address` succeeded and the handshake said that `node` is there.
+    /// Handles a successful dial of `address`, whose handshake identified `node`.
     package mutating func onPeerUp(
         _ node: NodeID,
         address: PeerAddress,
@@ -186,7 +196,7 @@ package struct Membership: Sendable {
             }
             self.peers[index].link = address
             guard self.me.state == .joining || self.mayAskForState(at: now) else {
-                // It has heard of this node or hears of it now; the rest comes with gossip and the next exchanges.
+                // The ping introduces this node. The other records follow through gossip and later state exchanges.
                 let news = self.peers[index].record.liveness == .alive ? [] : [self.peers[index].record]
                 effects.append(.send(to: node, .ping(sequence: self.nextSequence(), gossip: [self.me] + news)))
                 return
@@ -196,7 +206,7 @@ package struct Membership: Sendable {
             self.strangers.append(Stranger(node: node, address: address, askAt: again))
         }
         if self.me.state == .joining {
-            // A seed that answers deserves time for the exchange, but not for ever.
+            // A seed has answered, so extend the deadline for the state exchange, up to a limit.
             let last = self.startedAt.advanced(
                 by: TimeSpan(nanoseconds: self.options.joinGrace.nanoseconds &* 5))
             self.joinDeadline = max(self.joinDeadline, min(last, now.advanced(by: self.options.joinGrace)))
@@ -204,13 +214,16 @@ package struct Membership: Sendable {
         effects.append(.send(to: node, .stateRequest(self.members)))
     }
 
-    /// Whoever answers at `address` belongs to another cluster, or divides the ring otherwise. A seed that says so is there: a node that
-    /// took itself for the whole cluster now would acknowledge writes beside the cluster that its operator meant.
+    /// Records that the node at `address` belongs to another cluster or has different ring settings.
+    ///
+    /// A refusal shows that the seed is running. This node must then not form a cluster alone, because it would
+    /// acknowledge writes outside the cluster that the operator intended.
     package mutating func onRefused(by address: PeerAddress) {
         for index in self.seeds.indices where self.seeds[index].address == address { self.seeds[index].refuses = true }
     }
 
-    /// The last connection to `node`, outbound or inbound, is gone. Only a hint: the node is suspected and dialled.
+    /// Handles the loss of the last inbound or outbound connection to `node`. This does not prove a failure, so the
+    /// node is only suspected and dialled again.
     package mutating func onPeerDown(
         _ node: NodeID,
         at now: Instant,
@@ -232,7 +245,7 @@ package struct Membership: Sendable {
         self.askOthers(about: node, sequence: self.nextSequence(), random: &random, into: &effects)
     }
 
-    /// A message from `node`, which the handshake has identified.
+    /// Handles a message from `node`, which the handshake has identified.
     package mutating func onMessage(
         _ message: MembershipMessage,
         from node: NodeID,
@@ -244,7 +257,7 @@ package struct Membership: Sendable {
         defer { self.finish(into: &effects) }
         if let index = self.index(of: node) {
             if self.peers[index].record.state == .removed {
-                // It may not know yet that it is banned.
+                // The sender may not know yet that it is banned.
                 if message.asks { effects.append(.send(to: node, .state([self.peers[index].record]))) }
                 return
             }
@@ -273,7 +286,8 @@ package struct Membership: Sendable {
         }
     }
 
-    /// Tells every peer that this node stops, so that they see it dead at once. Nothing but `noteLease` comes after it.
+    /// Announces to every peer that this node is stopping, so that they mark it dead at once. Only `noteLease` may be
+    /// called afterwards.
     package mutating func stop(into effects: inout [MembershipEffect]) {
         guard !self.isStopped else { return }
         self.finish(into: &effects)
@@ -289,14 +303,14 @@ package struct Membership: Sendable {
         }
     }
 
-    /// A node that takes another's place, was told to join, or was refused by a seed, knows that there is a cluster, and must not take
-    /// itself for all of it.
+    /// Whether the node may leave the `joining` state. It must not form a cluster alone if it replaces another node,
+    /// was told to join, or was refused by a seed, because a cluster then already exists.
     private var mayBecomeNormal: Bool {
         let isFree = self.me.replaces == nil && self.options.formsCluster && !self.seeds.contains { $0.refuses }
         return (isFree || !self.peers.isEmpty) && !self.isWaitingForSeeds
     }
 
-    /// Emits what an input has to say once, however often it came up.
+    /// Emits each pending effect once, at the end of an input.
     mutating func finish(into effects: inout [MembershipEffect]) {
         precondition(self.nodes.count == self.peers.count, "\(self.nodes.count) nodes, \(self.peers.count) peers")
         if self.persistPending { self.followDisks(into: &effects) }

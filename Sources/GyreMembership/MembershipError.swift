@@ -6,7 +6,7 @@ package enum MembershipError: Error, Hashable, Sendable {
     case invalidName(String, bytesMax: Int)
     /// A host that is empty, longer than `bytesMax`, or not written as a host.
     case invalidHost(String, bytesMax: Int)
-    /// Port zero, which nobody can dial.
+    /// Port zero, which cannot be dialled.
     case zeroPort
     /// A text field longer than its limit, in UTF-8 bytes.
     case tooLong(field: Field, bytes: Int, bytesMax: Int)

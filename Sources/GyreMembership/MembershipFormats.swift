@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// Which forms of records and messages each member reads, as it tells the others: they remember it on their disks while it is down.
+/// The formats that a member publishes in its record. Other members store them, so they are known while it is down.
 extension MemberRecord {
     private static let formatLabel = "format"
     private static let diskFormatLabel = "disk"
@@ -22,7 +22,7 @@ extension MemberRecord {
         }
     }
 
-    /// Says what the program reads, and what one that opens the data directory must read.
+    /// Records the newest format that the program reads, and the format of the data directory.
     package mutating func note(format: FormatVersion, disk: FormatVersion) {
         self.labels.removeAll { $0.name == Self.formatLabel || $0.name == Self.diskFormatLabel }
         self.labels.append(MemberLabel(name: Self.formatLabel, value: format.description))
@@ -35,7 +35,7 @@ extension MemberRecord {
     }
 }
 
-/// A format is written only where no member is left that cannot read it. Members that are down count too.
+/// A format is written only when every member can read it, including members that are down.
 extension Membership {
     /// Whether the program of every member reads `format`.
     package func allMembersRead(_ format: FormatVersion) -> Bool { self.allMembers { $0.format >= format } }

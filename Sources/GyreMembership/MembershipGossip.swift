@@ -1,8 +1,8 @@
 internal import GyreBase
 
-/// How records come in, change what is known, and go out again (SWIM §4.1).
+/// Receives, merges and gossips member records (SWIM §4.1).
 extension Membership {
-    /// Merges the records that `teller` has sent into what is known.
+    /// Merges the records received from `teller` into the local view.
     mutating func absorb(
         _ records: [MemberRecord], from teller: NodeID, at now: Instant, into effects: inout [MembershipEffect]
     ) {
@@ -47,8 +47,8 @@ extension Membership {
         self.noteChange(index, from: nil, at: now, into: &effects)
     }
 
-    /// What others say about this node is true only if this node said it first. Anything else is an opinion to refute,
-    /// or a record of an earlier life to outbid (SWIM §4.2). Only a ban is accepted.
+    /// Handles a received record about this node. A ban is accepted. Any other difference is either an opinion to
+    /// refute or a record from an earlier incarnation to supersede (SWIM §4.2).
     private mutating func absorbAboutMe(
         _ record: MemberRecord, from teller: NodeID, at now: Instant, into effects: inout [MembershipEffect]
     ) {
@@ -66,7 +66,7 @@ extension Membership {
             self.noteLocalChange()
             if record.address != self.me.address {
                 self.foreignClaims += 1
-                // Whoever is there says in the handshake whether it is this node as well.
+                // Dial that address. The handshake shows whether another process uses this node's ID.
                 if record.liveness != .dead, now >= self.claimDialAt {
                     self.claimDialAt = now.advanced(by: self.options.dialDelayMost)
                     effects.append(.dial(record.address))
@@ -80,11 +80,11 @@ extension Membership {
         self.refute(record)
     }
 
-    /// Takes over what an earlier life of this node wrote, so that this life outbids it.
+    /// Restores the state of an earlier incarnation, and raises the counters so that this one supersedes it.
     mutating func succeedIncarnation(_ earlier: MemberRecord) {
         self.me.incarnation = max(self.me.incarnation, Membership.raised(earlier.incarnation))
         if self.me.state == .joining || earlier.state == .removed { self.me.state = earlier.state }
-        // What an operator said of this node in an earlier life stands.
+        // Labels that an operator set survive a restart.
         let kept = [MemberRecord.placeLabel, MemberRecord.holdLabel]
         self.me.labels.removeAll { kept.contains($0.name) }
         self.me.labels.append(contentsOf: earlier.labels.filter { kept.contains($0.name) })
@@ -106,7 +106,7 @@ extension Membership {
         self.noteLocalChange()
     }
 
-    /// Adds a peer that is not there yet; returns its index.
+    /// Adds a peer unless it is already known, and returns its index.
     @discardableResult
     mutating func insert(_ peer: Peer) -> Int {
         let place = self.place(of: peer.record.node)
@@ -118,7 +118,7 @@ extension Membership {
         if peer.record.state == .removed { self.removedCount += 1 }
         self.scanAt = .start
         if !self.probeOrder.isEmpty {
-            // A newcomer is probed in the running round, by each node at another time (SWIM §4.3).
+            // Probe the new member in the current round, at a position that differs between nodes (SWIM §4.3).
             let mixed = (peer.record.node.rawValue ^ self.me.node.rawValue) &* 0x9E37_79B9_7F4A_7C15
             let turn = mixed.multipliedFullWidth(by: UInt64(self.probeOrder.count + 1)).high
             self.probeOrder.insert(peer.record.node, at: Int(turn))
@@ -126,7 +126,7 @@ extension Membership {
         return place
     }
 
-    /// Puts `record`, which already includes what was known, in the place of what was known.
+    /// Replaces the record of a peer with `record`, which must already be merged with the old one.
     mutating func replace(
         _ index: Int,
         with record: MemberRecord,
@@ -139,7 +139,7 @@ extension Membership {
         self.noteChange(index, from: old, at: now, into: &effects)
     }
 
-    /// Everything that follows from a changed or new record.
+    /// Updates counters and timers, and emits effects, for a new or changed record.
     private mutating func noteChange(
         _ index: Int,
         from old: MemberRecord?,
@@ -174,7 +174,7 @@ extension Membership {
         }
     }
 
-    /// Sets the timers that belong to the opinion about a peer.
+    /// Sets the timers of a peer according to its liveness.
     private mutating func noteOpinion(_ index: Int, at now: Instant) {
         self.peers[index].deadSince = self.peers[index].record.liveness == .dead ? now : nil
         switch self.peers[index].record.liveness {
@@ -193,8 +193,8 @@ extension Membership {
         }
     }
 
-    /// The records to send along to `node`: what it should refute (Lifeguard §IV-C, "buddy system"), then this node's own
-    /// news, then the least told.
+    /// The records to piggyback on a message to `node`. An opinion that `node` should refute comes first (Lifeguard
+    /// §IV-C, "buddy system"). This node's own update follows, and then the updates that were sent least often.
     mutating func takeNews(for node: NodeID) -> [MemberRecord] {
         var news: [MemberRecord] = []
         let target = self.index(of: node)
@@ -230,7 +230,7 @@ extension Membership {
         }
     }
 
-    /// Sends news to a few random peers without waiting for the next probes, and the full state to one now and then.
+    /// Gossips updates to a few random peers between probes, and periodically exchanges full states with one peer.
     mutating func spreadNews(
         at now: Instant,
         random: inout SeededRandom,
@@ -258,8 +258,8 @@ extension Membership {
         }
     }
 
-    /// `span`, or longer in proportion to the members above `stateMembersMin`: what each node does with each other node
-    /// happens so much more seldom, and together it stays the same.
+    /// Scales `span` in proportion to the cluster size above `stateMembersMin`. Work that is done for each peer then
+    /// becomes less frequent, and its total cost stays constant.
     func stretchedBySize(_ span: TimeSpan) -> TimeSpan {
         let count = Int64(max(self.livingCount, MembershipOptions.stateMembersMin))
         return TimeSpan(nanoseconds: span.nanoseconds / Int64(MembershipOptions.stateMembersMin) &* count)
@@ -268,8 +268,8 @@ extension Membership {
     /// The longest delay between two attempts to reach one dead or unconnected member.
     var retryDelay: TimeSpan { self.stretchedBySize(self.options.dialDelayMost) }
 
-    /// Whether one more full state may be asked for: always in a small cluster, else some at once and then one every
-    /// `stretchedBySize(probeInterval)`, so that meeting n members does not cost n full states.
+    /// Whether another full state may be requested. A small cluster has no limit. A larger one allows a burst and then
+    /// one request every `stretchedBySize(probeInterval)`, so that connecting to n members does not cost n full states.
     mutating func mayAskForState(at now: Instant) -> Bool {
         guard self.livingCount > MembershipOptions.stateMembersMin else { return true }
         let refill = self.stretchedBySize(self.options.probeInterval)
@@ -283,7 +283,7 @@ extension Membership {
         return true
     }
 
-    /// Looks at the timers of the peers again at `time`, if not before.
+    /// Schedules a scan of the peers' timers for `time` at the latest.
     mutating func wake(at time: Instant) { self.scanAt = min(self.scanAt, time) }
 
     /// Up to `count` random peers that are not dead, in random order.
@@ -300,34 +300,35 @@ extension Membership {
         return Array(candidates.prefix(picks))
     }
 
-    /// Notes that this node's own description changed in a way that others must hear of.
+    /// Increments the version of the local record, and schedules gossip and a ring update.
     mutating func raiseLocalRecord() {
         self.me.recordVersion = Membership.raised(self.me.recordVersion)
         self.noteRingChange()
         self.noteLocalChange()
     }
 
-    /// Notes that this node's own record changed.
+    /// Schedules the local record to be gossiped and persisted.
     mutating func noteLocalChange() {
         self.myNewsLeft = self.newsTransmissions
         self.persistPending = true
     }
 
-    /// Notes that the ring must be computed anew.
+    /// Records that the ring must be recomputed.
     mutating func noteRingChange() {
         self.ringVersion += 1
         self.ringChangePending = true
     }
 
-    /// How often one piece of news is sent: λ log n, with λ = 3 (SWIM §4.1).
+    /// How many times each update is sent: λ log n, with λ = 3 (SWIM §4.1).
     var newsTransmissions: Int {
         3 * (Int.bitWidth - (self.livingCount + 1).leadingZeroBitCount)
     }
 
-    /// One more than `counter`, within its limit; only forgery gets there.
+    /// `counter` plus one, capped at `counterMax`. Only a forged value reaches the cap.
     static func raised(_ counter: UInt64) -> UInt64 { min(counter, MemberRecord.counterMax - 1) + 1 }
 
-    /// What the ring depends on. Whoever is banned or has replaced another matters even if it never owned anything that this node heard of.
+    /// The fields of a record on which the ring depends. A banned node or a replacement affects the ring even if this
+    /// node never saw it own partitions.
     private struct RingPart: Equatable {
         let weight: Int
         let zone: String

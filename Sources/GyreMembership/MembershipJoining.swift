@@ -1,8 +1,8 @@
 internal import GyreBase
 
-/// How nodes find each other, first and again.
+/// Discovery of other nodes, and reconnection to them.
 extension Membership {
-    /// Dials members that have no connection and are due, a few a tick. Nothing is ever given up.
+    /// Dials the unconnected members whose backoff has expired, a few per tick. Retries never stop.
     mutating func dialWhoIsMissing(
         at now: Instant,
         random: inout SeededRandom,
@@ -14,7 +14,7 @@ extension Membership {
             guard self.peers[index].dial.next <= now, dials < MembershipOptions.dialsPerTickMax else { continue }
             dials += 1
             self.peers[index].dial.advance(at: now, least: least, most: self.retryDelay, random: &random)
-            // Another node has taken the address; that connection says so better than a new one would.
+            // Skip the dial if another node is already connected at this address.
             let address = self.peers[index].record.address
             if !self.isLinked(address, except: index) { effects.append(.dial(address)) }
         }
@@ -59,7 +59,7 @@ extension Membership {
         for stranger in self.strangers { self.wake(at: stranger.askAt) }
     }
 
-    /// Notes that `node` has sent its state, which is what a joining node waits for.
+    /// Records that `node` has sent its state. A joining node waits for this before it becomes normal.
     mutating func noteExchange(with node: NodeID, into effects: inout [MembershipEffect]) {
         self.hasMet = true
         self.tellLease(into: &effects)
@@ -71,7 +71,7 @@ extension Membership {
     /// Whether there is a link to the member that last answered at a seed.
     func isConnected(_ seed: Seed) -> Bool { seed.node.flatMap(self.index(of:)).flatMap { self.peers[$0].link } != nil }
 
-    /// Whether a seed needs no dial of its own: it is connected, or a member with that address is dialled anyway.
+    /// Whether a seed needs no separate dial, because it is connected or a member has the same address.
     private func isCovered(_ seed: Seed) -> Bool {
         if self.isConnected(seed) || self.isLinked(seed.address, except: nil) { return true }
         return self.peers.contains { $0.record.address == seed.address && $0.record.state != .removed }

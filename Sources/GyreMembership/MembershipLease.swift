@@ -1,23 +1,23 @@
 import GyreBase
 
-/// How far a node's disk has come, as it tells the others: the ceiling of its lease of dots. It only grows, soon after the disk took
-/// something in, and is synced before it is told.
+/// The *lease number*: the highest dot counter that a node has reserved on its disk. It never decreases, and it rises
+/// soon after the disk accepts a write. It is synced to disk before it is published.
 ///
-/// A disk that was put back from a copy remembers less. Its node would lack what it acknowledged, and its contexts would claim to have
-/// seen it. The others know better.
+/// A disk that was restored from a copy has a lower number than the other members remember, which reveals the rollback.
+/// Otherwise the node would lack writes that it acknowledged, while its contexts claimed to have seen them.
 extension MemberRecord {
-    /// The name of the label that says how far.
+    /// The name of the label that contains the lease number.
     package static let leaseLabel = "leased"
 
-    /// What the disk has reached; nil when the node never said.
+    /// The lease number, or nil if the node has not published one.
     package var leased: UInt64? {
         self.labels.first { $0.name == MemberRecord.leaseLabel }.flatMap { UInt64($0.value, radix: 16) }
     }
 
-    /// The other labels, which belong to the description of the node.
+    /// All labels except the lease number. They are part of the node's description.
     var describingLabels: [MemberLabel] { self.labels.filter { $0.name != MemberRecord.leaseLabel } }
 
-    /// Says how far, in place of what was said before; nil for nothing.
+    /// Replaces the lease number. Nil removes it.
     package mutating func note(leased ceiling: UInt64?) {
         self.labels = self.describingLabels
         guard let ceiling, self.labels.count < MemberRecord.labelsMax else { return }
@@ -27,17 +27,17 @@ extension MemberRecord {
 }
 
 extension Membership {
-    /// Notes that the disk remembers `ceiling`, and tells the others.
+    /// Records that the lease number `ceiling` is on disk, and publishes it.
     package mutating func noteLease(_ ceiling: UInt64, into effects: inout [MembershipEffect]) {
         self.leaseCeiling = max(self.leaseCeiling, ceiling)
         self.tellLease(into: &effects)
         self.finish(into: &effects)
     }
 
-    /// Tells the others how far the disk has come, if they do not know. Not before one of them has said what it remembers: it would
-    /// take the lease of this life for what it was told in an earlier one.
+    /// Publishes the lease number if it has risen. This waits until a peer has sent its state. Otherwise the peer would
+    /// report the new number in place of the one that it remembers from an earlier incarnation.
     ///
-    /// Each node hears it from this one, with what is said anyway; nobody passes it on at once.
+    /// The number is piggybacked on this node's regular messages. Peers do not gossip it as an update.
     mutating func tellLease(into effects: inout [MembershipEffect]) {
         guard self.hasMet, self.confirmation == nil, self.leaseCeiling > self.me.leased ?? 0, self.me.state != .removed
         else { return }
@@ -45,7 +45,7 @@ extension Membership {
         if self.isStopped { self.sayFarewell(into: &effects) } else { self.myNewsLeft = self.newsTransmissions }
     }
 
-    /// Notes what others say of this node's disk: what they remember, an earlier life has told them.
+    /// Compares the local lease number with the one that `teller` remembers from an earlier incarnation of this node.
     mutating func compareLease(_ record: MemberRecord, from teller: NodeID, into effects: inout [MembershipEffect]) {
         if var confirmation = self.confirmation.take() {
             confirmation.note(remembered: record.leased, by: teller)

@@ -1,40 +1,40 @@
 package import GyreBase
 
-/// What members tell each other (SWIM §3 and §4), carried over the ordinary peer connections.
+/// The messages of the membership protocol (SWIM §3 and §4). They use the ordinary peer connections.
 package enum MembershipMessage: Hashable, Sendable {
-    /// Are you there? Answered with `ack` of the same sequence.
+    /// A liveness probe. The receiver answers with an `ack` that has the same sequence number.
     case ping(sequence: UInt64, gossip: [MemberRecord])
-    /// I am here, or (as the answer to a `pingRequest`) your target is.
+    /// The reply to a `ping`. As the reply to a `pingRequest`, it reports that the target answered.
     case ack(sequence: UInt64, gossip: [MemberRecord])
-    /// Ask `target` for me, because it does not answer me (SWIM §3.1).
+    /// Asks the receiver to ping `target`, which has not answered the sender (SWIM §3.1).
     case pingRequest(sequence: UInt64, target: NodeID, gossip: [MemberRecord])
-    /// All that the sender knows, with a request for all that the receiver knows.
+    /// All of the sender's member records, with a request for all of the receiver's.
     case stateRequest([MemberRecord])
-    /// All that the sender knows; or, from a node that stops or to one that is banned, the one record that matters.
+    /// All of the sender's member records. A farewell or a notice of a ban contains only the affected record.
     case state([MemberRecord])
-    /// I got your `pingRequest` and its target does not answer me either: the sender is not to blame (Lifeguard §IV-A).
+    /// Reports that the target of a `pingRequest` did not answer the helper either. This shows the requester that its
+    /// own network works (Lifeguard §IV-A).
     case nack(sequence: UInt64)
-    /// Who suspects whom: each distinct accuser makes the time to refute shorter (Lifeguard §IV-B).
+    /// Reports of failed probes. Each distinct accuser shortens the suspicion timeout (Lifeguard §IV-B).
     case accusations([Accusation])
 }
 
-/// One member's own observation that another did not answer it. Pure value.
+/// A member's report that another member did not answer its probe.
 package struct Accusation: Hashable, Sendable {
-    /// Who did not answer.
+    /// The node that did not answer.
     package let node: NodeID
-    /// The incarnation that the accusation is about; a higher one is not touched by it.
+    /// The accused incarnation. The accusation does not affect later incarnations.
     package let incarnation: UInt64
-    /// Whose probe failed.
+    /// The node whose probe failed.
     package let accuser: NodeID
 
-    /// Wraps the three.
     package init(node: NodeID, incarnation: UInt64, accuser: NodeID) {
         self.node = node
         self.incarnation = incarnation
         self.accuser = accuser
     }
 
-    /// Whether every field is within its limits; for accusations from outside.
+    /// Whether every field is within its limits. Received accusations must pass this check.
     var isValid: Bool {
         self.node.rawValue != 0 && self.accuser.rawValue != 0 && self.accuser != self.node
             && self.incarnation <= MemberRecord.counterMax
@@ -43,24 +43,25 @@ package struct Accusation: Hashable, Sendable {
 
 /// What the shell must do after an input, in order.
 package enum MembershipEffect: Hashable, Sendable {
-    /// Send over any connection to that node. Without one the message is dropped: every message may be lost.
+    /// Send the message over any connection to the node. Drop it if there is none, since the protocol tolerates loss.
     case send(to: NodeID, MembershipMessage)
-    /// Open a connection unless one to this address is open or being opened; `onPeerUp` reports success, and failure
-    /// needs no report: the dial is repeated.
+    /// Open a connection, unless one to this address is open or being opened. Report success with `onPeerUp`. A failure
+    /// needs no report, because the dial is retried.
     case dial(PeerAddress)
-    /// The opinion about another member changed; `old` is nil when it was unknown.
+    /// The liveness of another member changed. `old` is nil for a new member.
     case memberChanged(NodeID, old: Liveness?, new: Liveness)
-    /// `ringVersion` changed: compute the ring anew.
+    /// `ringVersion` changed, so the ring must be recomputed.
     case ringChanged
-    /// This node owns its share of the ring from now on. At most once a life.
+    /// This node now owns its share of the ring. Emitted at most once per process lifetime.
     case becameNormal
-    /// Keep `members` on disk for the next life. Not urgent: what is lost is learned again from any other member.
+    /// Store `members` on disk for the next start. This is not urgent, because any member can resend lost records.
     case persist
-    /// Note in the data directory that only programs that read this version may open it, before anything that follows is carried out.
+    /// Record this format in the data directory, so that older programs refuse to open it. This must finish before any
+    /// later effect is performed.
     case keepFormat(FormatVersion)
-    /// Somebody else seems to use this node's identity, or this node has an address that it does not know of.
+    /// Another process seems to use this node's ID, or this node is reachable at an address that it does not know.
     case duplicateIdentity(PeerAddress)
-    /// The others remember more of this node's disk than it has told them in this life: the disk was put back from a copy.
+    /// A peer remembers a higher lease number than this node has, so the disk was restored from a copy.
     case diskIsBehind
 }
 

@@ -1,73 +1,73 @@
 package import GyreBase
 
-/// The timing and the sizes of the membership protocol.
+/// The timeouts and limits of the membership protocol.
 ///
-/// With the defaults, in clusters of up to `probeAllMax + 1` nodes, a silent peer is suspected at most
-/// `probeInterval + 2 × probeTimeout` after its last sign of life and dead `suspicionTimeout` later: 3 s in all.
-/// What a node sends in a second has a bound that does not depend on the size of the cluster.
+/// In a cluster of up to `probeAllMax + 1` nodes, a silent peer is suspected at most `probeInterval + 2 × probeTimeout`
+/// after its last message. It is declared dead `suspicionTimeout` later, after 3 s in total with the defaults. The
+/// traffic that a node sends per second has a bound that is independent of the cluster size.
 package struct MembershipOptions: Hashable, Sendable {
-    /// The most members, removed ones included, that a cluster may have.
+    /// The maximum number of members, including removed ones.
     package static let membersMax = 1_024
-    /// The most records that ride on one ping, ack or ping request.
+    /// The maximum number of records piggybacked on one ping, ack or ping request.
     package static let gossipRecordsMax = 16
-    /// The most accusations in one message.
+    /// The maximum number of accusations in one message.
     package static let accusationsMax = 64
-    /// The most accusers beside the first that shorten a suspicion (Lifeguard's K).
+    /// The maximum number of additional accusers that shorten a suspicion timeout (Lifeguard's K).
     package static let confirmationsMax = 3
-    /// The most pings a tick to suspects and the dead.
+    /// The maximum number of pings per tick to suspect and dead members.
     package static let watchedPerTickMax = 4
-    /// The most dials of members a tick.
+    /// The maximum number of members dialled per tick.
     package static let dialsPerTickMax = 8
-    /// Full states that may be asked for in a row; more only at the pace of full states.
+    /// The maximum burst of requests for full states. Further requests are rate-limited.
     package static let stateRequestsMax = 8
 
     /// The protocol period: how often a batch of members is probed (SWIM §3.1).
     package var probeInterval = TimeSpan.milliseconds(500)
-    /// How long a ping may take before others are asked to help, and then how long these may take.
+    /// The timeout of a direct ping, and also of the indirect pings that follow it.
     package var probeTimeout = TimeSpan.milliseconds(500)
-    /// How long a suspect may take to refute once enough members confirm, in a cluster of up to ten; more in larger ones.
+    /// How long a suspect has to refute a fully confirmed suspicion. The time is longer above ten members.
     package var suspicionTimeout = TimeSpan.milliseconds(1_500)
-    /// How many times longer it may take while nobody confirms (Lifeguard's β).
+    /// The factor by which the timeout of an unconfirmed suspicion is longer (Lifeguard's β).
     package var suspicionFactorMax = 4
-    /// The worst local health; probes are then so many times slower, plus one (Lifeguard's S).
+    /// The highest local health score (Lifeguard's S). Probe times are multiplied by the score plus one.
     package var localHealthMax = 8
-    /// Whether this node allows for its own slowness, waits for confirmations and tells a suspect first. Off only to be
-    /// compared with.
+    /// Enables the Lifeguard extensions: local health, confirmations of suspicions, and early notice to the suspect.
+    /// Disable them only for comparisons.
     package var isLifeguardOn = true
     /// How long a starting node waits for any seed to answer before it becomes normal alone, if `seedRule` allows that.
     package var joinGrace = TimeSpan.seconds(1)
     /// The seeds that must answer before a node without a cluster becomes normal. `Node` sets it.
     package var seedRule: SeedRule?
-    /// Whether this node may begin a cluster of its own, alone or with others that have none; not if it is to join one that is there.
+    /// Whether this node may found a cluster, alone or with other new nodes. False if it must join an existing one.
     package var formsCluster = true
-    /// How often the full state is exchanged with a random peer in a cluster of up to `stateMembersMin`; more seldom in
-    /// larger ones, so that the bytes stay the same.
+    /// How often the full state is exchanged with a random peer. Above `stateMembersMin` members the interval grows, so
+    /// that the traffic stays constant.
     package var stateInterval = TimeSpan.seconds(10)
-    /// How often news is sent to random peers instead of waiting for the next ping.
+    /// How often updates are gossiped to random peers between probes.
     package var gossipInterval = TimeSpan.milliseconds(200)
     /// The first delay between two dials of one address; doubles with every dial.
     package var dialDelayLeast = TimeSpan.milliseconds(100)
-    /// The longest delay between two dials of a member, and in its first minute of a seed.
+    /// The longest delay between two dials of a member. It also applies to a seed during the first minute.
     package var dialDelayMost = TimeSpan.seconds(1)
     /// The longest delay between two dials of a seed after the first minute.
     package var seedDelayMost = TimeSpan.seconds(5)
-    /// How many peers one round of news goes to.
+    /// The number of peers that receive each round of gossip.
     package var gossipFanOut = 3
-    /// How many members are asked to probe for us (SWIM's k).
+    /// The number of members that are asked to probe indirectly (SWIM's k).
     package var indirectProbes = 3
-    /// The most others that are all probed in each protocol period.
+    /// Up to this number of peers, all of them are probed in each protocol period.
     package var probeAllMax = 8
-    /// How many members are probed in one protocol period when there are more.
+    /// The number of peers probed in each protocol period if there are more than `probeAllMax`.
     package var probesPerPeriod = 1
-    /// Whether members are dialled. Without, only seeds are: for a transport that needs no connection to deliver.
+    /// If false, only seeds are dialled. This is for transports that deliver messages without a connection.
     package var dialsMembers = true
-    /// The size up to which full states are exchanged every `stateInterval`.
+    /// The cluster size up to which full states are exchanged every `stateInterval`.
     package static let stateMembersMin = 16
 
     /// The defaults.
     package init() {}
 
-    /// Refuses values with which the protocol cannot keep its promises.
+    /// Throws if an option is outside the range in which the protocol works.
     package func validate() throws(MembershipError) {
         try MembershipOptions.check(self.probeInterval, .probeInterval, 10...60_000)
         try MembershipOptions.check(self.probeTimeout, .probeTimeout, 10...60_000)

@@ -1,11 +1,11 @@
 internal import GyreBase
 
-/// How peers are found unreachable and found again (SWIM §3.1 and §4.3, Lifeguard §IV-A).
+/// Failure detection by probing (SWIM §3.1 and §4.3, Lifeguard §IV-A).
 extension Membership {
-    /// Arms the first timers, and forgives what expired while the process itself stood still.
+    /// Starts the timers on the first tick. On later ticks, compensates for a pause of this process.
     ///
-    /// After a pause (SIGSTOP, a stuck disk, a suspended machine) every deadline is over, though nobody had a chance
-    /// to answer: without this, a node that wakes up declares all others dead.
+    /// After a pause (SIGSTOP, a stalled disk, a suspended machine), every deadline has passed although no reply could
+    /// be received. Without this correction, the node would declare all peers dead when it resumes.
     mutating func noteTick(at now: Instant, random: inout SeededRandom) {
         defer { self.lastTick = now }
         guard let last = self.lastTick else {
@@ -25,7 +25,7 @@ extension Membership {
         self.scanAt = .start
     }
 
-    /// Ends stages of running probes, and starts new ones when a protocol period begins.
+    /// Advances the probes that have timed out, and starts new ones when a protocol period begins.
     mutating func probe(at now: Instant, random: inout SeededRandom, into effects: inout [MembershipEffect]) {
         self.continueRelays(at: now, into: &effects)
         let due = self.probes.filter { $0.deadline <= now }
@@ -33,7 +33,7 @@ extension Membership {
             self.probes.removeAll { $0.sequence == probe.sequence }
             guard let index = self.index(of: probe.target) else { continue }
             if probe.othersAsked {
-                // Helpers that answered have shown that this node is heard; those that did not may mean that it is not.
+                // A missing nack suggests that the fault is on this node, so it raises the local health score.
                 self.localHealth.note(probe.helpers == 0 ? 1 : max(0, probe.helpers - probe.nacks))
                 self.suspect(index, at: now, into: &effects)
             } else {
@@ -53,7 +53,7 @@ extension Membership {
         }
     }
 
-    /// Tells whoever asked for a ping that its target does not answer here either, and forgets what is of no use any more.
+    /// Sends a nack for each relayed ping whose target has not answered, and discards expired relays.
     private mutating func continueRelays(at now: Instant, into effects: inout [MembershipEffect]) {
         for index in self.relays.indices where self.relays[index].nackAt <= now {
             self.relays[index].nackAt = .distantFuture
@@ -63,11 +63,11 @@ extension Membership {
         self.relays.removeAll { $0.deadline <= now }
     }
 
-    /// Whether everybody is probed in each period.
+    /// Whether the cluster is small enough to probe every peer in each period.
     var isSmall: Bool { self.livingCount <= self.options.probeAllMax }
 
-    /// Pings the next members of the round; a full round visits each exactly once, in random order (SWIM §4.3).
-    /// A suspect is probed as well, because each member that finds it silent for itself shortens the suspicion.
+    /// Pings the next members of the round. A round visits each member once, in random order (SWIM §4.3). Suspects are
+    /// probed too, because each independent failed probe shortens the suspicion timeout.
     private mutating func startProbes(
         at now: Instant,
         random: inout SeededRandom,
@@ -102,7 +102,7 @@ extension Membership {
         }
     }
 
-    /// Asks a few others to ping `target`, so that one bad path does not make a node suspect; returns how many.
+    /// Asks a few peers to ping `target`, so that one bad link does not cause a suspicion. Returns how many were asked.
     @discardableResult
     mutating func askOthers(
         about target: NodeID,
@@ -118,7 +118,7 @@ extension Membership {
         return helpers.count
     }
 
-    /// Pings `target` for `requester`, or answers at once when this node is meant.
+    /// Pings `target` on behalf of `requester`. Replies at once if the target is this node.
     mutating func relay(
         _ requesterSequence: UInt64,
         from requester: NodeID,
@@ -138,7 +138,7 @@ extension Membership {
             }
             return
         }
-        // Early enough to be there before the requester gives up, though ticks and the way take their time.
+        // The nack must arrive before the requester times out, allowing for tick and network delays.
         let nackTimeout = self.options.probeTimeout / 5 * 3
         let relay = Relay(
             sequence: self.nextSequence(),
@@ -155,7 +155,7 @@ extension Membership {
     mutating func noteAck(_ sequence: UInt64, at now: Instant, into effects: inout [MembershipEffect]) {
         if let probe = self.probes.first(where: { $0.sequence == sequence }) {
             self.probes.removeAll { $0.sequence == sequence }
-            // In a small cluster many probes are answered in one period, which is one sign of health and not many.
+            // A small cluster answers many probes per period. Lower the score only once for all of them.
             if now >= self.healthEasesAt {
                 self.healthEasesAt = now.advanced(by: self.options.probeInterval)
                 self.localHealth.note(-1)
@@ -176,18 +176,18 @@ extension Membership {
         }
     }
 
-    /// A message from a peer that is thought dead: tell it so, and dial it, without waiting for the next turn.
+    /// Records a message from a peer. If the peer is considered dead, it is pinged soon so that it can refute this.
     mutating func noteSignOfLife(_ index: Int, at now: Instant) {
         self.peers[index].heardAt = now
         if self.peers[index].record.liveness == .dead {
-            // The interval between two such pings stays; only the first is brought forward.
+            // Only the next ping is brought forward. The interval between pings does not change.
             let soon = now.advanced(by: self.options.gossipInterval)
             self.peers[index].pingAt = min(self.peers[index].pingAt, soon)
             self.wake(at: soon)
         }
     }
 
-    /// A number that no other message of this life carries.
+    /// Returns a sequence number that is unique within this process lifetime.
     mutating func nextSequence() -> UInt64 {
         self.sequence &+= 1
         return self.sequence

@@ -1,26 +1,26 @@
 package import GyreBase
 
-/// Questions about the cluster.
+/// Read-only queries about the members.
 extension Membership {
-    /// Whether requests should be sent to `node`: it is this node, alive, or a suspect that is not dead yet.
+    /// Whether requests should be sent to `node`. True for this node and for alive or suspect members, unless removed.
     ///
-    /// - Complexity: O(log n); allocates nothing, for it is asked with every request.
+    /// - Complexity: O(log n). Does not allocate, because every request calls it.
     package func isAlive(_ node: NodeID) -> Bool {
         if node == self.me.node { return self.me.state != .removed }
         guard let index = self.index(of: node) else { return false }
         return self.peers[index].record.liveness != .dead && self.peers[index].record.state != .removed
     }
 
-    /// For how long this node has held another one dead; nil when it does not.
+    /// How long this node has considered `node` dead, or nil if it does not.
     package func deadTime(of node: NodeID, at now: Instant) -> TimeSpan? {
         guard let index = self.index(of: node) else { return nil }
         return self.peers[index].deadSince.map { now.since($0) }
     }
 
-    /// Whether this node was given the address of another one to find its cluster by.
+    /// Whether this node has a seed other than itself.
     package var hasSeeds: Bool { !self.seeds.isEmpty }
 
-    /// The seeds, but for those whose node is connected, perhaps at another address: they are not dialled any more.
+    /// The addresses of the seeds that still need dialling. Seeds whose node is connected, at any address, are omitted.
     package var seedAddresses: [PeerAddress] { self.seeds.filter { !self.isConnected($0) }.map(\.address) }
 
     /// Every known record, removed members and this node included, sorted by node.
@@ -40,9 +40,10 @@ extension Membership {
         return self.index(of: node).map { self.peers[$0].record }
     }
 
-    /// Members that are not the same node and yet claim one name or one address: a wiped disk, or a mistake.
+    /// Pairs of members with the same name or address, caused by a wiped disk or a configuration error.
     ///
-    /// Both are kept, for only an operator can say which one is meant. Sorted; names first.
+    /// Both members are kept, because only an operator can tell which is correct. The list is sorted, with name
+    /// conflicts first.
     package var conflicts: [MemberConflict] {
         let present = self.members.filter { $0.state != .removed }
         let byName = present.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
@@ -57,13 +58,13 @@ extension Membership {
         return found
     }
 
-    /// Where `node` is in `peers`.
+    /// The index of `node` in `peers`.
     func index(of node: NodeID) -> Int? {
         let place = self.place(of: node)
         return place < self.nodes.count && self.nodes[place] == node ? place : nil
     }
 
-    /// Where `node` is in `peers`, or would be.
+    /// The index of `node` in `peers`, or the index at which to insert it.
     func place(of node: NodeID) -> Int {
         var low = 0
         var high = self.nodes.count
@@ -77,11 +78,9 @@ extension Membership {
 
 /// Two members, not removed, that claim one name or one address.
 package struct MemberConflict: Hashable, Sendable {
-    /// What both claim.
+    /// The value that both members claim.
     package enum Claim: Hashable, Sendable {
-        /// A name.
         case name(String)
-        /// A place to dial.
         case address(PeerAddress)
     }
 
@@ -92,7 +91,6 @@ package struct MemberConflict: Hashable, Sendable {
     /// The member with the higher NodeID.
     package let second: NodeID
 
-    /// Wraps the three.
     package init(claim: Claim, first: NodeID, second: NodeID) {
         self.claim = claim
         self.first = first

@@ -1,24 +1,24 @@
 package import GyreBase
 
-/// What an operator wants of members.
+/// Labels that record an operator's requests.
 extension MemberRecord {
-    /// The name of the label that says whose place in the ring a node wants.
+    /// The name of the label that identifies the node whose place in the ring this node is to take.
     package static let placeLabel = "place"
 
-    /// The name of the label of a node that was started to wait for a place.
+    /// The name of the label that marks a node as waiting for an operator to give it a place in the ring.
     package static let holdLabel = "hold"
 
-    /// Whether the node takes no share of the ring before an operator says so.
+    /// Whether the node waits for an operator before it takes a share of the ring.
     package var isHeld: Bool { self.labels.contains { $0.name == MemberRecord.holdLabel } }
 
-    /// The place that an operator gave to this node; nil for its own.
+    /// The place in the ring that an operator assigned to this node, or nil if it uses its own.
     package var placeTaken: NodeID? {
         self.labels.first { $0.name == MemberRecord.placeLabel }.flatMap { NodeID(hexadecimal: $0.value) }
     }
 }
 
 extension Membership {
-    /// This node wants to hand over all it has and go.
+    /// Announces that this node will hand over its partitions and leave the cluster.
     package mutating func leave(into effects: inout [MembershipEffect]) {
         guard self.me.state == .normal || self.me.state == .joining else { return }
         self.me.state = .leaving
@@ -26,7 +26,7 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// This node, which waits to be told or for the place of another, wants a share of the ring of its own.
+    /// Requests a share of the ring for this node, which was waiting for an operator or for another node's place.
     package mutating func stopWaiting(into effects: inout [MembershipEffect]) {
         let waits = [MemberRecord.holdLabel, MemberRecord.placeLabel]
         guard self.me.labels.contains(where: { waits.contains($0.name) }) else { return }
@@ -35,7 +35,7 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// This node shall have the place of `place` in the ring, with the next change.
+    /// Requests that this node take the ring position of the node `place` in the next ring change.
     package mutating func takePlace(_ place: NodeID, into effects: inout [MembershipEffect]) {
         self.me.labels.removeAll { $0.name == MemberRecord.placeLabel || $0.name == MemberRecord.holdLabel }
         self.me.labels.append(MemberLabel(name: MemberRecord.placeLabel, value: place.description))
@@ -44,7 +44,7 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// Bans `node` for good; false when it is not known or this node itself.
+    /// Bans `node` permanently. Returns false if it is unknown or is this node.
     package mutating func remove(_ node: NodeID, at now: Instant, into effects: inout [MembershipEffect]) -> Bool {
         guard let index = self.index(of: node) else { return false }
         var record = self.peers[index].record

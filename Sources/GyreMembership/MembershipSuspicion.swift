@@ -1,8 +1,9 @@
 internal import GyreBase
 
-/// How a suspicion begins, is confirmed, refuted and ends (SWIM §4.2, Lifeguard §IV-B and §IV-C).
+/// Starts, confirms, refutes and expires suspicions (SWIM §4.2, Lifeguard §IV-B and §IV-C).
 extension Membership {
-    /// Notes that this node's own probe of a peer failed: an alive one becomes a suspect, a suspect has one more accuser.
+    /// Handles a failed local probe. The peer becomes a suspect if it was alive, and this node is added to its
+    /// accusers.
     mutating func suspect(_ index: Int, at now: Instant, into effects: inout [MembershipEffect]) {
         guard self.peers[index].record.state != .removed else { return }
         if self.peers[index].record.liveness == .alive {
@@ -13,7 +14,7 @@ extension Membership {
         self.noteAccuser(index, self.me.node, at: now)
     }
 
-    /// Takes in who suspects whom. An accusation is an opinion as well, so none needs to come after its record.
+    /// Merges received accusations. An accusation also marks its node as suspect, so it may arrive before the record.
     mutating func absorb(_ accusations: [Accusation], at now: Instant, into effects: inout [MembershipEffect]) {
         for accusation in accusations.prefix(MembershipOptions.accusationsMax) where accusation.isValid {
             if accusation.node == self.me.node {
@@ -33,7 +34,7 @@ extension Membership {
                 record.liveness = .suspect
                 self.replace(index, with: record, at: now, into: &effects)
             }
-            // Members that nobody has heard of cannot hurry a suspicion.
+            // An unknown accuser must not shorten the suspicion timeout.
             guard accusation.accuser == self.me.node || self.index(of: accusation.accuser) != nil else { continue }
             if accusation.incarnation == self.peers[index].record.incarnation {
                 self.noteAccuser(index, accusation.accuser, at: now)
@@ -41,7 +42,8 @@ extension Membership {
         }
     }
 
-    /// Raises this node's incarnation above an opinion against it (SWIM §4.2). Being suspected is a sign of being slow.
+    /// Refutes an opinion about this node by raising its incarnation (SWIM §4.2). Being suspected also raises the local
+    /// health score, because it suggests that this node is slow.
     mutating func refute(_ claim: MemberRecord) {
         guard claim.opinionOutweighs(self.me) else { return }
         self.me.incarnation = Membership.raised(claim.incarnation)
@@ -49,7 +51,7 @@ extension Membership {
         self.noteLocalChange()
     }
 
-    /// Adds a distinct accuser of a suspect, which leaves it less time and is news to spread.
+    /// Adds a new accuser of a suspect, shortens the suspicion timeout, and schedules the accusation for gossip.
     private mutating func noteAccuser(_ index: Int, _ accuser: NodeID, at now: Instant) {
         guard self.options.isLifeguardOn, self.peers[index].record.liveness == .suspect else { return }
         guard self.peers[index].accusers.count <= MembershipOptions.confirmationsMax else { return }
@@ -67,18 +69,18 @@ extension Membership {
         self.peers[index].accusers = []
         self.peers[index].accusationsLeft = 0
         self.peers[index].deadAt = now.advanced(by: self.suspicionTime(index))
-        // In a large cluster its accusers ping it, or everybody would.
+        // In a large cluster only the accusers ping a suspect. Otherwise every member would.
         self.peers[index].pingAt = self.options.isLifeguardOn && self.isSmall ? now : .distantFuture
     }
 
-    /// The time that a suspect has in all, as things are.
+    /// The total suspicion timeout of a peer, given its current accusers.
     private func suspicionTime(_ index: Int) -> TimeSpan {
         let least = self.suspicionLeast
         guard self.options.isLifeguardOn else { return least }
         var present = 0
         for peer in self.peers where peer.record.liveness != .dead && peer.record.state != .removed { present += 1 }
-        // Who could confirm: all but the suspect and the first accuser. Too few are not waited for, or the outage of a
-        // node would be noticed later in a small cluster than in a large one.
+        // Any member but the suspect and the first accuser can confirm. If there are too few, do not wait for them.
+        // Otherwise a small cluster would detect a failure later than a large one.
         let others = present - 1
         let wanted = others < MembershipOptions.confirmationsMax ? 0 : MembershipOptions.confirmationsMax
         let confirmations = max(0, self.peers[index].accusers.count - 1)
@@ -90,7 +92,7 @@ extension Membership {
         SuspicionTime.least(self.options.suspicionTimeout, members: self.livingCount + 1)
     }
 
-    /// Pings suspects and the dead with the opinion about them, and ends suspicions that nobody refuted.
+    /// Sends suspect and dead peers the opinion about them, and declares peers dead whose suspicion has timed out.
     mutating func watchSuspects(at now: Instant, into effects: inout [MembershipEffect]) {
         let half = self.options.probeInterval / 2
         var pings = 0
@@ -112,13 +114,15 @@ extension Membership {
         for peer in self.peers { self.wake(at: min(peer.deadAt, peer.pingAt)) }
     }
 
-    /// Whether a peer has spoken so lately that another's word cannot make it dead. A node that was cut off holds all others dead when it comes back.
+    /// Whether a peer was heard from so recently that a report of its death must not be believed. A node that returns
+    /// from a network partition reports all other nodes as dead.
     func isHeard(_ index: Int, at now: Instant) -> Bool {
         guard self.peers[index].record.liveness != .dead, self.peers[index].link != nil else { return false }
         return self.peers[index].heardAt.map { now.since($0) < self.suspicionLeast } ?? false
     }
 
-    /// A suspect that still sends something is not dead, even if its refutation was lost; it gets more time.
+    /// Extends the timeout of a suspect that was heard from recently, because its refutation may have been lost.
+    /// Returns whether it did.
     private mutating func isHeardDuringSuspicion(_ index: Int, at now: Instant) -> Bool {
         guard self.options.isLifeguardOn, let heardAt = self.peers[index].heardAt else { return false }
         let deadAt = heardAt.advanced(by: self.suspicionLeast)
@@ -127,7 +131,7 @@ extension Membership {
         return true
     }
 
-    /// The accusations to send along, the accused in order of their nodes.
+    /// The accusations to gossip next, sorted by the accused node.
     mutating func takeAccusations() -> [Accusation] {
         guard self.suspectCount > 0 else { return [] }
         var taken: [Accusation] = []

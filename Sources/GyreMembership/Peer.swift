@@ -1,46 +1,45 @@
 internal import GyreBase
 
-/// What one node keeps about another beside its record. Local; never sent.
+/// A member's record, together with local state about that member that is never sent.
 struct Peer: Sendable {
-    /// What is known and spread about it.
     var record: MemberRecord
-    /// The address whose dial succeeded, while that connection lasts.
+    /// The address of the open outbound connection, if there is one.
     var link: PeerAddress?
-    /// When to dial it next, if it needs it.
+    /// The schedule for dialling the peer while it is unconnected.
     var dial = Backoff()
-    /// When to ask (again) for its full state; `distantFuture` once the two have exchanged theirs.
+    /// When to request the peer's full state next. `distantFuture` once the states have been exchanged.
     var askAt = Instant.distantFuture
-    /// How many more times the record rides on a message (SWIM §4.1).
+    /// How many more times the record is piggybacked on a message (SWIM §4.1).
     var newsLeft = 0
-    /// When a suspect became one.
+    /// When the current suspicion began.
     var suspectedAt = Instant.start
-    /// Whose probes of a suspect failed, as far as is known: the first, and those that count as confirmations.
+    /// The members whose probes of this suspect are known to have failed. All but the first count as confirmations.
     var accusers: [NodeID] = []
-    /// How many more times the accusers are told to somebody.
+    /// How many more times the accusations are gossiped.
     var accusationsLeft = 0
-    /// When a suspect is taken for dead; `distantFuture` for others.
+    /// When the suspect is declared dead. `distantFuture` if the peer is not a suspect.
     var deadAt = Instant.distantFuture
-    /// When a suspect or dead peer is pinged next with the opinion about it, so that it can refute.
+    /// When to ping a suspect or dead peer next. The ping carries the opinion, so that the peer can refute it.
     var pingAt = Instant.distantFuture
-    /// Since when it is held dead in this life; nil when it is not.
+    /// When this process began to consider the peer dead, or nil if it is not dead.
     var deadSince: Instant?
-    /// When its last message came.
+    /// When the peer was last heard from.
     var heardAt: Instant?
 }
 
-/// When to dial an address next: doubling delays, jittered so that nodes that start together do not dial together.
+/// Exponential backoff for dials. Jitter keeps nodes that start together from dialling at the same time.
 struct Backoff: Hashable, Sendable {
     /// Dials since the last success.
     private(set) var attempts = 0
     /// When this run of dials began.
     private(set) var since = Instant.start
-    /// When the next one is due.
+    /// When the next dial is due.
     private(set) var next = Instant.start
 
-    /// Makes a dial due at once and the delays short again.
+    /// Resets the delay and makes a dial due immediately.
     mutating func reset(at now: Instant) { self = Backoff(attempts: 0, since: now, next: now) }
 
-    /// Notes a dial; the next is due between half of the delay and the delay, which is at most `most`.
+    /// Records a dial and schedules the next one after 50% to 100% of the delay. The delay is capped at `most`.
     mutating func advance(at now: Instant, least: TimeSpan, most: TimeSpan, random: inout SeededRandom) {
         let doubled = least.nanoseconds << Int64(min(self.attempts, 12))
         let delay = max(1, min(most.nanoseconds, doubled))
@@ -51,52 +50,53 @@ struct Backoff: Hashable, Sendable {
 
 /// A configured address where a member of the cluster should be.
 struct Seed: Sendable {
-    /// As the operator wrote it.
+    /// The address as configured.
     let address: PeerAddress
-    /// Who answered there last; a seed may be an alias of a member's own address.
+    /// The node that last answered at this address. A seed may be an alias of a member's published address.
     var node: NodeID?
-    /// Whether what answered there last would not have this node, as it belongs to another cluster or divides the ring otherwise.
+    /// Whether the last handshake was refused, because the seed belongs to another cluster or has different ring
+    /// settings.
     var refuses = false
-    /// When to dial it next, if it needs it.
+    /// The schedule for dialling the seed while it is unconnected.
     var dial = Backoff()
 }
 
 /// A connection to a node whose record has not come yet.
 struct Stranger: Sendable {
-    /// Who the handshake said it is.
+    /// The ID that the node gave in the handshake.
     let node: NodeID
-    /// What was dialled.
+    /// The address that was dialled.
     let address: PeerAddress
-    /// When to ask (again) for its full state.
+    /// When to request the node's full state next.
     var askAt: Instant
 }
 
 /// A ping that waits for its ack.
 struct Probe: Sendable {
-    /// What the ack must carry.
+    /// The sequence number that the ack must carry.
     let sequence: UInt64
-    /// Who must show that it lives.
+    /// The node being probed.
     let target: NodeID
     /// When the present stage ends.
     var deadline: Instant
-    /// Whether the second stage has begun: the ping repeated, and others asked to help.
+    /// Whether the second stage has begun, in which the ping is repeated and helpers probe indirectly.
     var othersAsked = false
-    /// How many were asked to help.
+    /// The number of peers that were asked to probe indirectly.
     var helpers = 0
-    /// How many of them said that they got no ack either.
+    /// The number of helpers that reported no ack from the target.
     var nacks = 0
 }
 
-/// A ping sent for somebody else (SWIM §3.1).
+/// A ping sent on behalf of another member (SWIM §3.1).
 struct Relay: Sendable {
-    /// What the ack of the target will carry.
+    /// The sequence number that the target's ack will carry.
     let sequence: UInt64
-    /// Who asked.
+    /// The node that sent the ping request.
     let requester: NodeID
-    /// What the ack to the requester must carry.
+    /// The sequence number for the reply to the requester.
     let requesterSequence: UInt64
-    /// When the requester is told that the target does not answer; `distantFuture` once it was.
+    /// When to send a nack to the requester. `distantFuture` once it has been sent.
     var nackAt: Instant
-    /// When it is of no use any more.
+    /// When the relay expires.
     let deadline: Instant
 }

@@ -1,6 +1,6 @@
-/// Where a node listens for its peers: a host name or literal address, and a TCP port.
+/// The address at which a node listens for peers: a host name or IP address, and a TCP port.
 ///
-/// Nothing is resolved here; two spellings of one place are two addresses. Pure value; safe from any thread.
+/// Names are not resolved, so two spellings of one host are different addresses. Safe to use from any thread.
 package struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The longest host in UTF-8 bytes, the limit of DNS (RFC 1035 §2.3.4).
     package static let hostBytesMax = 255
@@ -10,7 +10,7 @@ package struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConverti
     /// The TCP port. Zero means "any free port" and is only of use for listening.
     package let port: UInt16
 
-    /// Wraps a host and a port as they are; `MemberRecord.validated()` is the check for those from outside.
+    /// Does not validate the values. `MemberRecord.validated()` checks addresses from external sources.
     package init(host: String, port: UInt16) {
         self.host = host
         self.port = port
@@ -35,12 +35,12 @@ package struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConverti
         self.init(host: String(host), port: port)
     }
 
-    /// `host:port`, with brackets around an IPv6 address; what `init(parsing:)` reads.
+    /// `host:port`, with brackets around an IPv6 address. `init(parsing:)` accepts this form.
     package var description: String {
         self.host.utf8.contains(UInt8(ascii: ":")) ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)"
     }
 
-    /// Host first, by Unicode scalars, so that every node agrees; then port.
+    /// Orders by host and then by port. Hosts are compared by Unicode scalars, so all nodes agree.
     package static func < (a: Self, b: Self) -> Bool {
         a.host == b.host ? a.port < b.port : a.host < b.host
     }

@@ -1,31 +1,31 @@
 package import GyreBase
 
-/// A node that lost its disk comes back under a new identity and takes the place of the old one: the same
-/// partitions, so that no other node's data moves. The label `replaces` in its record says whose place that is.
+/// A node that lost its disk returns with a new ID and replaces its old one in the ring. It gets the same partitions,
+/// so no other node's data moves. The label `replaces` contains the old ID.
 extension MemberRecord {
-    /// The name of the label.
     package static let replacesLabel = "replaces"
 
-    /// The identity whose place this node has taken; nil for its own.
+    /// The ID of the node that this node has replaced, if any.
     package var replaces: NodeID? {
         self.labels.first { $0.name == MemberRecord.replacesLabel }.flatMap { NodeID(hexadecimal: $0.value) }
     }
 }
 
-/// Members with a share of the ring, each with the identity that its share was first computed for.
+/// Finds the members that own partitions, and the original node ID from which each one's ring position is computed.
 package enum RingPlaces {
     /// The longest chain of replacements that is followed.
     private static let chainMax = 64
 
-    /// Those of `records` that own ranges, in the order given. A member whose place another owner has taken is left out, known
-    /// to be removed or not. Pure function of the set of records, hence the same on every node that knows the same.
+    /// The records that own partitions, in the given order. A member that another owner has replaced is omitted, even
+    /// if it is not yet marked as removed. The result depends only on the records, so nodes with the same records
+    /// agree.
     package static func owners(of records: [MemberRecord]) -> [(record: MemberRecord, place: NodeID)] {
         let owning = records.filter(\.state.ownsRanges)
         if owning.allSatisfy({ $0.replaces == nil }) { return owning.map { ($0, $0.node) } }
         let replaced = owning.compactMap(\.replaces)
         let left = owning.filter { !replaced.contains($0.node) }
         var places = left.map { Self.place(of: $0, records) }
-        // Of two that claim one place the lower identity has it; only forgery gets there.
+        // If two members claim one place, the lower ID gets it. Only forged records can cause this.
         for (index, member) in left.enumerated() {
             let rivals = left.indices.filter { places[$0] == places[index] }
             if rivals.contains(where: { left[$0].node < member.node }) { places[index] = member.node }
@@ -47,7 +47,7 @@ package enum RingPlaces {
 }
 
 extension Membership {
-    /// This node acts for `node`, which is dead, from now on.
+    /// Makes this node the replacement of the dead member `node`.
     package mutating func takeOver(_ node: NodeID, into effects: inout [MembershipEffect]) {
         self.me.labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: node.description))
         self.me.labels.sort()
@@ -55,23 +55,24 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// This node acts for itself again: the other one is back.
+    /// Cancels the replacement, because the replaced node has returned.
     package mutating func giveBackPlace(into effects: inout [MembershipEffect]) {
         self.me.labels.removeAll { $0.name == MemberRecord.replacesLabel }
         self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 
-    /// Bans the identity whose place this node has taken, now and whenever it is heard of: its disk is gone, so it can never come
-    /// back. Not before this node is known to the others, who would otherwise see a ring with neither.
+    /// Bans the node that this node has replaced, now or as soon as its record arrives. Its disk is lost, so it can
+    /// never return. Call this only after the other members know this node, or they would compute a ring with neither
+    /// node.
     package mutating func retireReplaced(at now: Instant, into effects: inout [MembershipEffect]) {
         self.retiresReplaced = true
         self.banReplaced(at: now, into: &effects)
         self.finish(into: &effects)
     }
 
-    /// See `retireReplaced`. Where the replacement is banned itself, as one that left before it was whole, everybody bans the
-    /// earlier identity: nobody else is left to do it.
+    /// Applies the ban of `retireReplaced`. A replacement can itself be banned, for example if it left before its
+    /// rebuild finished. It then cannot ban the node that it replaced, so every member does.
     mutating func banReplaced(at now: Instant, into effects: inout [MembershipEffect]) {
         if self.retiresReplaced, let earlier = self.me.replaces { self.ban(earlier, at: now, into: &effects) }
         for index in self.peers.indices where self.peers[index].record.state == .removed {
