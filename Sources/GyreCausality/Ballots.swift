@@ -8,13 +8,12 @@ package struct Ballots: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         /// The cluster that issued the ballot.
         package let cluster: ClusterID
-        /// The ballot.
         package let ballot: WriteBallot
         /// The versions that were proposed under the ballot and have not been superseded, sorted.
         package internal(set) var pinned: [Dot]
     }
 
-    /// The most clusters in one record.
+    /// The maximum number of clusters in one record.
     package static let clustersMax = 1_024
 
     /// Sorted by cluster.
@@ -40,14 +39,14 @@ package struct Ballots: Hashable, Sendable {
 
     func pins(_ dot: Dot) -> Bool { self.entries.contains { $0.pinned.contains(dot) } }
 
-    /// Forgets the versions that are no longer among `versions`.
+    /// Removes the dots of versions that are no longer in `versions`.
     mutating func retain(_ versions: [Version]) {
         func isGone(_ dot: Dot) -> Bool { !versions.contains { $0.dot == dot } }
         for index in self.entries.indices { self.entries[index].pinned.removeAll(where: isGone) }
         self.unmarked.removeAll(where: isGone)
     }
 
-    /// Replaces the entry of its cluster, or adds it.
+    /// Adds `entry`, replacing any existing entry of the same cluster.
     mutating func set(_ entry: Entry) {
         let index = self.entries.firstIndex { $0.cluster >= entry.cluster } ?? self.entries.count
         if index < self.entries.count, self.entries[index].cluster == entry.cluster {
@@ -57,7 +56,8 @@ package struct Ballots: Hashable, Sendable {
         }
     }
 
-    /// The higher ballot of each cluster with its versions. Equal ballots pin the versions that neither side has superseded.
+    /// Keeps the higher ballot of each cluster, with its pinned versions. Equal ballots pin the versions that both
+    /// sides pin.
     func joiningEntries(of other: Ballots) -> Ballots {
         var joined = Ballots(entries: self.entries)
         for var theirs in other.entries {
@@ -96,7 +96,7 @@ extension Siblings {
         self.ballots == other.ballots && self.versions.elementsEqual(other.versions) { $0.dot == $1.dot }
     }
 
-    /// Whether the version of `other` that has this dot is in the result of a merge.
+    /// Whether a merge with `other` would keep the version of `other` that has this dot.
     package func adopts(_ dot: Dot, from other: Siblings) -> Bool {
         self.keepsUnmarked(dot, with: other) || self.ballots.joiningEntries(of: other.ballots).pins(dot)
     }
@@ -124,8 +124,8 @@ extension Siblings {
         return outcome
     }
 
-    /// The rule for records without ballots, applied to the unmarked versions: both sides have the version, or one has
-    /// it and the other has not seen it.
+    /// Applies the ordinary merge rule to an unmarked version. The version is kept if both sides have it, or if one
+    /// side has it and the other has not seen it.
     private func keepsUnmarked(_ dot: Dot, with other: Siblings) -> Bool {
         let isMine = self.hasUnmarked(dot)
         let isTheirs = other.hasUnmarked(dot)

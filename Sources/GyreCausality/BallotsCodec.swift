@@ -9,9 +9,9 @@ package import NIOCore
 extension Ballots {
     /// The first byte of the prefix. No record without ballots begins with it.
     static let firstByte: UInt8 = 0x02
-    /// The bytes after the length if one cluster pins the first version, which is marked.
+    /// The encoded length in the usual case, where one cluster pins a single marked version.
     private static let usualBytes: UInt8 = 28
-    /// The whole prefix in that case.
+    /// The size of the whole prefix in the usual case.
     static let usualPrefixBytes = Int(Self.usualBytes) + 2
     static let bytesMax = 16 << 20
 
@@ -86,7 +86,7 @@ extension Ballots {
         return dots
     }
 
-    /// The length of the prefix; zero if there is none, or if it is cut off.
+    /// The length of the ballot prefix, or zero if it is absent or truncated.
     static func prefixBytes(of bytes: UnsafeRawBufferPointer) -> Int {
         guard bytes.first == Self.firstByte else { return 0 }
         var length = 0
@@ -131,7 +131,8 @@ extension Siblings {
         return (try? Siblings(encoded: record))?.ballots[cluster] ?? .zero
     }
 
-    /// Whether a merge into the encoded record `stored` is certain to leave exactly these siblings. Its versions are not read.
+    /// Whether merging these siblings into the encoded record `stored` is certain to yield exactly these siblings. The
+    /// versions of `stored` are not decoded.
     package func replacesAll(ofRecord stored: ByteBuffer) -> Bool {
         if Self.hasBallots(stored) {
             guard let usual = Ballots.usual(in: stored), let cluster = ClusterID(rawValue: usual.cluster),

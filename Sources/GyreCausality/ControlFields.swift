@@ -1,35 +1,36 @@
 import GyreBase
 package import NIOCore
 
-/// The name of a field of the metadata that is the store's own. It begins with a zero, and is shown to nobody.
+/// The name of a *control field*, a metadata field for internal use. It starts with a zero byte, and clients never see
+/// it.
 struct ControlField {
     let name: StaticString
 
     private init(_ name: StaticString) { self.name = name }
 
-    /// Carries a tally.
+    /// An encoded `Counter`.
     static let tally = ControlField("\0tally")
-    /// There where the value is a sum, and no put of its own.
+    /// Present if the value is the sum of a counter, not a value that was put.
     static let summed = ControlField("\0sum")
-    /// The put adds the number behind this name instead of storing its value.
+    /// The put adds the number in this field instead of storing its value.
     static let addition = ControlField("\0add")
-    /// The tally that the writer has read. Only on the way to the coordinator's disk.
+    /// The tally that the writer has read. The coordinator removes it before storing the version.
     static let read = ControlField("\0read")
     /// The put deletes its key.
     static let end = ControlField("\0end")
-    /// The value is a journal, which goes up to this mark.
+    /// The value is a journal that ends at this mark.
     static let journal = ControlField("\0journal")
-    /// The put appends to the journal that goes up to this mark.
+    /// The put appends to the journal that ends at this mark.
     static let appends = ControlField("\0appends")
-    /// A `JournalTrim`. Only on the way to the coordinator's disk.
+    /// A `JournalTrim`. The coordinator removes it before storing the version.
     static let trim = ControlField("\0trim")
     /// A `Lifetime`.
     static let lifetime = ControlField("\0life")
-    /// The writes whose members are gone, where something else has followed a collection.
+    /// The writes whose members were removed when another value or a delete replaced a collection.
     static let seen = ControlField("\0seen")
-    /// The expiry of a version that was retired, and whether it has lost its value.
+    /// The original expiry of a retired version, and whether its value was dropped.
     static let retired = ControlField("\0retired")
-    /// An `Intent`. Only on the way to the coordinator's disk.
+    /// An `Intent`. The coordinator removes it before storing the version.
     static let intent = ControlField("\0intent")
 }
 
@@ -38,22 +39,23 @@ extension VersionMetadata {
         field.name.getInteger(at: field.name.readerIndex, as: UInt8.self) == 0
     }
 
-    /// What the client has said.
+    /// The client's fields, without the control fields.
     package var shownFields: [MetadataField] {
         self.hasControls ? self.fields.filter { !Self.isControl($0) } : self.fields
     }
 
-    /// Whether the client has said more than it may; a field takes two bytes at least.
+    /// Whether the client's fields exceed `fieldsMax`. The size check is a shortcut, since a field takes at least two
+    /// bytes.
     package var hasTooManyFields: Bool {
         self.encodedBytesMax > 2 * Self.fieldsMax && self.shownFields.count > Self.fieldsMax
     }
 
-    /// Whether it is that of a put that deletes.
+    /// Whether this is the metadata of a put that deletes its key.
     package var isEnding: Bool { self.control(.end) != nil }
-    /// What a put with it adds to a counter; nil for any other put.
+    /// The amount that the put adds to a counter, or nil if it is not an increment.
     package var increment: Int64? { self.control(.addition).flatMap { $0.getInteger(at: $0.readerIndex) } }
 
-    /// Whether there are fields of the store's own.
+    /// Whether the metadata has control fields.
     var hasControls: Bool {
         self.walk { walk in
             var isControl = false
@@ -62,7 +64,7 @@ extension VersionMetadata {
         } ?? false
     }
 
-    /// A value that is too long for one field stands in several of the same name.
+    /// The value of a control field. A long value is stored in several fields of the same name, which are concatenated.
     func control(_ field: ControlField) -> ByteBuffer? {
         self.walk { walk in
             var (found, isControl): (ByteBuffer?, Bool) = (nil, false)
@@ -75,10 +77,10 @@ extension VersionMetadata {
         }
     }
 
-    /// The same with these fields of the store's own, behind those of the client, and no others.
+    /// A copy whose control fields are exactly `controls`. They follow the client's fields.
     func with(_ controls: [(ControlField, ByteBuffer)]) -> VersionMetadata { self.replacing(nil, by: controls) }
 
-    /// The same with `controls` in the place of the `old` ones; nil for all.
+    /// A copy in which `controls` replace the control fields `old`, or all control fields if `old` is nil.
     func replacing(_ old: [ControlField]?, by controls: [(ControlField, ByteBuffer)]) -> VersionMetadata {
         if self.isEmpty, controls.isEmpty { return self }
         let pieceBytes = Self.fieldBytesMax - 16
@@ -115,7 +117,7 @@ extension VersionMetadata {
         return VersionMetadata(encoded: writer.finish())
     }
 
-    /// Only what `Heads` looks at.
+    /// A copy with only the parts that `Heads` reads.
     var head: VersionMetadata {
         guard !self.isEmpty else { return self }
         let controls = [ControlField.tally, .summed, .end, .lifetime, .seen, .retired].compactMap { field in
@@ -130,7 +132,7 @@ extension Version {
         Version(dot: self.dot, time: self.time, expiry: self.expiry, metadata: metadata, value: value)
     }
 
-    /// The same without fields of the store's own.
+    /// A copy without control fields.
     package var withoutControls: Version {
         self.metadata.hasControls ? self.with(metadata: self.metadata.with([]), value: self.value) : self
     }

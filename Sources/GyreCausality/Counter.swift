@@ -1,14 +1,16 @@
 package import GyreBase
 package import NIOCore
 
-/// What a counter is made of: the value that was put last, and what each coordinator has added to it and taken from it.
+/// The *tally* of a counter: the value that was last put, and each coordinator's total of increments
+/// (docs/internals/causality.md#counters).
 ///
-/// Every version of a counter carries all of it, so that versions which came about on two sides of a partition can be joined: each increment
-/// is in the sum once, and not at all where a later put or delete had seen it. Joining is commutative, associative and idempotent. It lies
-/// in the metadata of the version, whose value is the sum as text: whoever knows no counters sees a number. Pure value.
+/// Every version of a counter carries the whole tally, so versions from both sides of a network partition can be
+/// joined. Each increment is counted once, unless a later put or delete had seen it. The join is commutative,
+/// associative and idempotent. The tally is stored in the version's metadata. The version's value is the sum as text,
+/// so readers without counter support see a plain number.
 package struct Counter: Hashable, Sendable {
-    /// What one coordinator has added, since ever, and how much of that later puts had seen. Each sum counts with the dot that it was
-    /// reached by; the later one is valid.
+    /// One coordinator's total of increments (`added`), and how much of it later puts had seen (`seen`). Each total is
+    /// tagged with the counter of the dot that produced it, and the higher tag wins a join.
     private struct Part: Hashable, Sendable {
         var added: Int64 = 0
         var addedBy: UInt64 = 0
@@ -22,9 +24,10 @@ package struct Counter: Hashable, Sendable {
     struct Base: Hashable, Sendable {
         let time: HybridTime
         let dot: Dot
-        /// Nil for a text that is no number.
+        /// Nil if the value is not an integer.
         let value: Int64?
-        /// Whether it was deleted; then its value is 0. A put that the delete had not seen is later, or would not be shown anyway.
+        /// Whether the base was deleted, in which case its value is 0. A put that the delete had not seen is either
+        /// later than this base or would be hidden anyway.
         var isOver = false
 
         func isLater(than other: Base?) -> Bool {
@@ -37,7 +40,7 @@ package struct Counter: Hashable, Sendable {
     /// Sorted by coordinator.
     private var parts: [(author: NodeID, part: Part)] = []
 
-    /// Nothing was ever put or added.
+    /// Creates a tally without a base or increments.
     package init() {}
 
     package static func == (a: Counter, b: Counter) -> Bool {
@@ -52,19 +55,19 @@ package struct Counter: Hashable, Sendable {
         }
     }
 
-    /// The sum, which stays where it would leave 64 bits; nil when the value put last is no number.
+    /// The sum, clamped to 64 bits. Nil if the base is not an integer.
     package var value: Int64? {
         guard let start = self.base.map(\.value) ?? .some(0) else { return nil }
         return Int64(clamping: self.parts.reduce(Int128(start)) { $0 + Int128($1.part.added &- $1.part.seen) })
     }
 
-    /// Whether any coordinator can add `change`: its part has 64 bits, and may need 65 where the sum does not.
-    /// A writer that is told no puts the sum instead, which begins all parts anew.
+    /// Whether `change` can be added to every coordinator's part. A part can overflow 64 bits even if the sum does not.
+    /// In that case the writer puts the sum as a plain value, which resets all parts.
     package func hasRoom(for change: Int64) -> Bool {
         self.parts.allSatisfy { !($0.part.added &- $0.part.seen).addingReportingOverflow(change).overflow }
     }
 
-    /// Takes in what another version knows.
+    /// Merges the tally of another version into this one.
     package mutating func join(_ other: Counter) {
         if self.base == nil, self.parts.isEmpty {
             self = other
@@ -74,7 +77,7 @@ package struct Counter: Hashable, Sendable {
         for (author, theirs) in other.parts {
             self.change(author) { part in
                 if theirs.addedBy > part.addedBy { (part.added, part.addedBy) = (theirs.added, theirs.addedBy) }
-                // Of two with one mark, the part that began anew behind it is the later one.
+                // If the tags are equal, a part that was reset by `addAnew` is the later one.
                 if theirs.seenBy > part.seenBy || theirs.seenBy == part.seenBy && theirs.seen == 0 {
                     (part.seen, part.seenBy) = (theirs.seen, theirs.seenBy)
                 }
@@ -82,7 +85,7 @@ package struct Counter: Hashable, Sendable {
         }
     }
 
-    /// All that is known was seen by a put or a delete, and counts no more.
+    /// Marks the base and all increments as seen by a put or a delete, so that they no longer count.
     package mutating func forget() {
         self.forgetBase()
         for index in self.parts.indices { self.parts[index].part.forget() }
@@ -99,7 +102,8 @@ package struct Counter: Hashable, Sendable {
         }
     }
 
-    /// The parts that are newer than those of `other`, all or that of one coordinator.
+    /// The parts that are newer than those in `other`. If `author` is given, only that coordinator's part is
+    /// considered.
     func parts(newerThan other: Counter, of author: NodeID? = nil) -> Counter {
         var newer = Counter()
         newer.parts = self.parts.filter {
@@ -115,20 +119,20 @@ package struct Counter: Hashable, Sendable {
     /// Whether an increment still counts.
     var hasIncrements: Bool { self.parts.contains { $0.part.addedBy > $0.part.seenBy } }
 
-    /// Whether its put or one of its increments still counts in a join that it is part of.
+    /// Whether this tally's base or one of its increments still counts in `joined`, a join that includes it.
     func counts(in joined: Counter) -> Bool {
         self.livingBase != nil && self.base == joined.base
             || joined.parts.contains { self.lastAdded(by: $0.author) > $0.part.seenBy }
     }
 
-    /// As `add`, but a part that is absent or used up begins at 0. Its `seen` then wins every join, so that an old one is never taken from the
-    /// new sum.
+    /// Like `add`, but restarts a part at 0 if it is absent or fully seen. The new `seen` then wins every join, so an
+    /// old `seen` total is never subtracted from the new sum.
     mutating func addAnew(_ change: Int64, by dot: Dot) {
         self.change(dot.node) { if $0.addedBy <= $0.seenBy { $0 = Part(seenBy: dot.counter - 1) } }
         self.add(change, by: dot)
     }
 
-    /// The coordinator of `dot` adds `change`.
+    /// Adds `change` to the part of the coordinator that issued `dot`.
     package mutating func add(_ change: Int64, by dot: Dot) {
         self.change(dot.node) { part in
             part.added &+= change
@@ -146,21 +150,21 @@ package struct Counter: Hashable, Sendable {
 
     // MARK: - Versions
 
-    /// What a version adds to a counter: what it carries, or itself as the value put last.
+    /// The tally of a version. For a plain put, this is the version's value as the base.
     package init(_ version: Version) {
         if let field = version.metadata.control(.tally), let counter = Counter(encoded: field) { self = counter }
-        // A put is a base itself.
+        // A plain put is its own base.
         if self.base == nil, version.metadata.control(.summed) == nil, !version.isGone {
             self.base = Base(time: Lifetime(version).date, dot: version.dot, value: Self.number(version.value))
         }
     }
 
-    /// A counter that a value was put for.
+    /// Creates a tally whose base is `value`.
     init(_ value: ByteBuffer, _ time: HybridTime, _ dot: Dot) {
         self.base = Base(time: time, dot: dot, value: Self.number(value))
     }
 
-    /// The number that a text is, in the one spelling that it has.
+    /// Parses a decimal integer. Only the canonical form is accepted.
     package static func number(_ text: ByteBuffer) -> Int64? {
         guard (1...20).contains(text.readableBytes) else { return nil }
         return text.withUnsafeReadableBytes { bytes in
@@ -176,7 +180,8 @@ package struct Counter: Hashable, Sendable {
         }
     }
 
-    /// So long before its own date the end of a counter is over, so that no node whose clock is behind shows it.
+    /// A delete marker expires this many milliseconds before its timestamp, so that a node with a slow clock hides it
+    /// too.
     private static let endMargin: UInt64 = 5_000
 
     static func endDate(_ time: HybridTime) -> WallTime {
@@ -184,24 +189,26 @@ package struct Counter: Hashable, Sendable {
         return WallTime(milliseconds: now - min(now, self.endMargin))
     }
 
-    /// Metadata of a put that adds `change` to whatever is there. Its value is what the writer takes for the sum.
+    /// The metadata of a put that adds `change` to the stored value. The put's own value is the sum that its writer
+    /// expects.
     package static func adding(_ change: Int64) -> VersionMetadata {
         change == 1 ? self.addingOne : VersionMetadata.none.with([(.addition, ByteBuffer(integer: change))])
     }
 
     private static let addingOne = VersionMetadata.none.with([(.addition, ByteBuffer(integer: 1 as Int64))])
 
-    /// Metadata of a put that deletes a counter: what was seen is remembered for as long as expired values are kept, so that increments which
-    /// nobody had seen can be told from those that were deleted.
+    /// The metadata of a put that deletes a counter. The seen increments are remembered for as long as expired values
+    /// are kept, so that concurrent increments can be distinguished from deleted ones.
     package static let ending = VersionMetadata.none.with([(.end, ByteBuffer())])
-    /// The same for a collection of that kind, whose value has seen all that is deleted.
+    /// The metadata of a put that deletes a collection of this kind. The put's value must have seen all deleted
+    /// members.
     package static func ending(_ kind: Collection.Kind) -> VersionMetadata {
         kind.metadata.with([(.end, ByteBuffer())])
     }
 
-    /// The metadata of a put whose writer has read `record` at `now`, with the counter that it has seen there.
+    /// Adds the tally that the writer read from `record` at `now` to the metadata of its put.
     ///
-    /// The put supersedes all that was read, and its coordinator may hold less than that.
+    /// The put supersedes everything that was read, but its coordinator may have stored less than that.
     package static func carrying(
         _ record: ByteBuffer, in metadata: VersionMetadata, seen: Seen, at now: WallTime
     ) -> VersionMetadata {
@@ -223,20 +230,22 @@ package struct Counter: Hashable, Sendable {
         return .overwrite
     }
 
-    /// The counter that siblings come to; it counts nothing once all of them have expired.
+    /// The joined tally of sibling versions. Its sum is zero if all of them have expired.
     private init(_ versions: [Version], at now: WallTime) {
         for version in versions { self.join(Counter(version)) }
         if versions.allSatisfy({ $0.isExpired(at: now) }) { self.forget() }
     }
 
-    /// The version as it is stored beside `siblings`, of which its writer had seen the `covered` ones. Others than counters stay as they are.
+    /// The form in which `version` is stored next to `siblings`, of which its writer had seen the `covered` ones. A
+    /// version that does not involve a counter only loses its control fields.
     package static func version(
         _ version: Version, beside siblings: Siblings, covered: (Version) -> Bool, at now: WallTime
     ) -> Version {
         let change = version.metadata.increment
         let isEnd = version.isGone
         if version.collectionKind != nil {
-            // Its members carry all that a join needs, but for what this coordinator has added to numbers beside it.
+            // The members carry everything that a join needs, except this coordinator's increments in concurrent
+            // siblings.
             guard isEnd else {
                 return Collection.stored(version.withoutControls, beside: siblings.versions.filter { !covered($0) })
             }
@@ -248,7 +257,7 @@ package struct Counter: Hashable, Sendable {
         guard change != nil || isEnd || read != nil || siblings.versions.contains(where: { $0.isCounter }) else {
             return version.withoutControls
         }
-        // Older programs decode no more fields than a client may give.
+        // Leave room for two control fields, because older programs decode at most `fieldsMax` fields.
         let fields = Array(version.metadata.shownFields.prefix(VersionMetadata.fieldsMax - 2))
         let version = version.with(
             metadata: (try? VersionMetadata(contentType: version.metadata.contentType, fields: fields)) ?? .none,
@@ -257,7 +266,7 @@ package struct Counter: Hashable, Sendable {
         guard let change else {
             for sibling in siblings.versions where covered(sibling) { counter.join(Counter(sibling)) }
             counter.forget()
-            // A put is the base itself.
+            // A plain put is its own base.
             if !isEnd { counter.base = nil }
             return Version(
                 dot: version.dot, time: version.time,
@@ -269,7 +278,7 @@ package struct Counter: Hashable, Sendable {
         if read == nil {
             counter = Counter(siblings.versions, at: now)
         } else {
-            // A covered version was read, or had been superseded by then.
+            // Skip covered versions. The writer either read them, or they were already superseded.
             for sibling in siblings.versions where !covered(sibling) { counter.join(Counter(sibling)) }
         }
         counter.add(change, by: version.dot)
@@ -288,7 +297,7 @@ package struct Counter: Hashable, Sendable {
         var counter = Counter()
         for version in versions { counter.join(Counter(version)) }
         guard let value = counter.value else {
-            // A text was put last, to which nothing can be added.
+            // The latest put is not an integer, so the increments do not apply.
             return versions.first { $0.dot == counter.base?.dot } ?? latest
         }
         return Version(
@@ -299,7 +308,8 @@ package struct Counter: Hashable, Sendable {
 
     // MARK: - Bytes
 
-    /// One byte for the form and one for the base: 0 none, 1 a text, 2 a number that follows, 3 deleted. Then the base, and the parts.
+    /// The encoding: a format byte, a byte for the kind of base (0 none, 1 non-integer, 2 integer, 3 deleted), the
+    /// base, and the parts. Only a base of kind 2 includes its value.
     var encoded: ByteBuffer {
         var writer = ByteWriter(capacity: 48 + self.parts.count * 48)
         writer.writeInteger(1 as UInt8)
@@ -356,8 +366,8 @@ package struct Counter: Hashable, Sendable {
 }
 
 extension Version {
-    /// Whether it says more about a counter than its value does.
+    /// Whether the version may carry a tally: it has control fields and is not a journal.
     package var isCounter: Bool { self.metadata.hasControls && self.journal == nil }
-    /// Whether it stands for the end of a counter.
+    /// Whether the version is a delete marker.
     fileprivate var isGone: Bool { self.metadata.isEnding }
 }

@@ -1,16 +1,17 @@
 package import GyreBase
 
 extension HybridTime {
-    /// How long a plain write may be under way, as a rule.
+    /// The longest time for which a plain write is normally in flight.
     private static let writeMost = TimeSpan.milliseconds(1_000)
 
-    /// The date of a value whose writer has read the object first: later than the `latest` that it read, and earlier than a plain write
-    /// that was under way meanwhile and that it did not see. So that one is shown where the latest is, as if it had come afterwards.
+    /// The timestamp for a read-modify-write. It is later than `latest`, the newest timestamp that the writer read. It
+    /// is backdated to precede any concurrent plain write that the writer did not see. That write then wins, as if it
+    /// had come afterwards.
     package init(afterReading latest: HybridTime?, at wall: WallTime) {
         let earliest = wall.milliseconds - min(wall.milliseconds, UInt64(Self.writeMost.wholeMilliseconds))
         self = max(HybridTime(wall: WallTime(milliseconds: earliest), logical: 0), latest?.next ?? .zero)
     }
 
-    /// One logical step later: for a value that is carried on, so that any other write beside it is shown.
+    /// One logical step later. A value that is carried forward uses this, so that any concurrent write wins over it.
     package var next: HybridTime { self.rawValue == .max ? self : HybridTime(rawValue: self.rawValue + 1) }
 }

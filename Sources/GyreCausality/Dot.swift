@@ -1,17 +1,17 @@
 package import GyreBase
 
-/// The name of one write: which node coordinated it, and that node's counter (dotted version vectors,
-/// Preguiça et al. 2012).
+/// The unique identifier of a write: its coordinator, and that node's counter (dotted version vectors, Preguiça et al.
+/// 2012).
 ///
-/// A dot is issued once, ever. The counter is node-wide, so the dots that one node gives to one key have gaps.
-/// Pure value; safe from any thread.
+/// A dot is never issued twice. A node uses one counter for all keys, so its dots for one key have gaps. Safe to use
+/// from any thread.
 package struct Dot: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The coordinator that issued the dot.
     package let node: NodeID
     /// The coordinator's counter, at least 1.
     package let counter: UInt64
 
-    /// Names the write number `counter` of `node`; a counter of zero is a bug of the caller.
+    /// `counter` must be at least 1.
     package init(node: NodeID, counter: UInt64) {
         precondition(counter >= 1, "dot counter 0 of node \(node)")
         self.node = node

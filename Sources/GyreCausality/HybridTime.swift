@@ -1,20 +1,19 @@
 package import GyreBase
 
-/// A reading of a hybrid logical clock (Kulkarni et al., OPODIS 2014): close to the wall clock, yet later than every
-/// reading that its node had seen.
+/// A timestamp from a hybrid logical clock (Kulkarni et al., OPODIS 2014). It is close to the wall clock, but later
+/// than every timestamp that its node had seen.
 ///
-/// It dates values for people and for buckets with `conflicts=lww`; it never decides which sibling is kept elsewhere. Pure value; safe
-/// from any thread.
+/// It is shown to users, and orders values in buckets with `conflicts=lww`. In other buckets it never decides which
+/// sibling is kept. Safe to use from any thread.
 package struct HybridTime: Hashable, Comparable, Sendable {
     /// Milliseconds since the epoch in the upper 48 bits, the logical part in the lower 16.
     package let rawValue: UInt64
 
     /// The largest number of milliseconds that fits 48 bits, in the year 10889.
     package static let millisecondsMax: UInt64 = (1 << 48) - 1
-    /// Before every reading.
+    /// The earliest timestamp.
     package static let zero = HybridTime(rawValue: 0)
 
-    /// Wraps a reading.
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// The reading at `wall`, saturated to 48 bits, with the given logical part.
@@ -22,7 +21,7 @@ package struct HybridTime: Hashable, Comparable, Sendable {
         self.rawValue = min(wall.milliseconds, Self.millisecondsMax) << 16 | UInt64(logical)
     }
 
-    /// The wall part.
+    /// The wall-clock part.
     package var wall: WallTime { WallTime(milliseconds: self.rawValue >> 16) }
     /// The logical part: orders readings within one millisecond.
     package var logical: UInt16 { UInt16(truncatingIfNeeded: self.rawValue) }
@@ -33,27 +32,29 @@ package struct HybridTime: Hashable, Comparable, Sendable {
 
 /// The hybrid logical clock of one node (Kulkarni et al., OPODIS 2014, figure 5).
 ///
-/// Every `tick` is later than every earlier one and than every accepted observation, also when the wall clock is set back.
-/// Deviations from the paper: a logical overflow carries into the milliseconds instead of waiting for the wall clock; and where
-/// the latest reading is ahead of the wall clock, the clock goes on from there instead of counting logical steps. Two nodes that have
-/// heard the same so go on alike, and what one of them dates later is later. A value with one owner, the node.
+/// Each `tick` is later than all earlier ticks and accepted observations, even if the wall clock is set back.
+///
+/// There are two differences from the paper. An overflow of the logical part carries into the milliseconds instead of
+/// waiting for the wall clock. A clock that is ahead of the wall clock keeps advancing with elapsed time instead of
+/// counting logical steps. Two nodes that observed the same timestamp therefore advance together, and their later
+/// timestamps follow real time.
 package struct HybridClock: Sendable {
-    /// The latest reading given or accepted.
+    /// The latest timestamp that was issued or accepted.
     package private(set) var last: HybridTime
-    /// Where the clock goes on from while it is ahead of the wall clock, and when it was there.
+    /// While the clock is ahead of the wall clock, it advances from this time, which it had at this instant.
     private var ahead = Now(instant: .start, wall: WallTime(milliseconds: 0))
 
-    /// How far ahead of the wall clock a reading may be. What is further ahead comes from a clock that is plainly wrong, and must
-    /// not drag the cluster with it.
+    /// How far ahead of the wall clock a timestamp may be. A later one comes from a faulty clock, and must not pull the
+    /// cluster's clocks forward.
     package static let driftMax = TimeSpan.seconds(3_600)
-    /// While it is ahead, the clock loses one part in so many.
+    /// While the clock is ahead, it runs slower by one part in this many, so that the wall clock catches up.
     private static let slowness: Int64 = 1_000
 
     /// Starts a clock that never shows less than `last`.
     package init(resumingAfter last: HybridTime = .zero) { self.last = last }
 
-    /// The next reading, later than all before; only at the end of its range, in the year 10889, does it stand still. Should the wall
-    /// clock have been set back by more than `driftMax`, it begins anew.
+    /// Returns a timestamp later than all previous ones. The clock stops only at the end of its range, in the year
+    /// 10889. It is reset if the wall clock was set back by more than `driftMax`.
     package mutating func tick(at now: Now) -> HybridTime {
         var wall = self.wall(at: now)
         if self.last.wall > wall {
@@ -68,8 +69,9 @@ package struct HybridClock: Sendable {
         return self.last
     }
 
-    /// Takes note of another node's reading, so that the next `tick` is later.
-    /// - Returns: false when `time` is further ahead of the wall clock than `driftMax`; it is then ignored.
+    /// Records another node's timestamp, so that the next `tick` is later.
+    ///
+    /// - Returns: false if `time` was ignored because it is more than `driftMax` ahead of the wall clock.
     @discardableResult
     package mutating func observe(_ time: HybridTime, at now: Now) -> Bool {
         if time <= self.last { return true }
@@ -79,7 +81,7 @@ package struct HybridClock: Sendable {
         return true
     }
 
-    /// The wall clock, or what the clock has come to since it was ahead of it.
+    /// The wall clock, or the time extrapolated from `ahead` if that is later and plausible.
     private func wall(at now: Now) -> WallTime {
         let passed = max(0, now.instant.since(self.ahead.instant).wholeMilliseconds)
         let (reached, overflow) = self.ahead.wall.milliseconds.addingReportingOverflow(

@@ -1,19 +1,20 @@
 package import GyreBase
 package import NIOCore
 
-/// How far a journal goes: a value that is written once and then appended to (docs/internals/collections.md).
+/// A position in a *journal*, which is a value that is written once and then appended to
+/// (docs/internals/collections.md).
 ///
-/// The version of a journal has its mark among the metadata. Since that stands for all bytes of the value, a version may travel with only the
-/// last entries of it, as a *tail*, to whoever has those before. Pure value.
+/// The metadata of a journal has its final mark. A mark includes a checksum of all bytes of the value. A version
+/// can therefore be sent with only its last entries, as a *tail*, to a node that has the earlier ones.
 package struct JournalMark: Hashable, Sendable {
-    /// Names the journal: the checksum up to the end of its first entry.
+    /// Identifies the journal. It is the checksum of the first entry.
     package private(set) var name: UInt64 = 0
     /// The hash of the last entry, seeded with the checksum of those before it.
     private var checksum: UInt64 = 0
     /// The bytes of all entries, including those that a large journal has dropped.
     package private(set) var length = 0
 
-    /// Of whoever knows nothing of a journal.
+    /// The position before the first entry. A reader that has no part of a journal uses this mark.
     package static let start = JournalMark()
 
     /// With this mark a get asks for all entries, even of a large journal. No journal has it.
@@ -70,7 +71,7 @@ package struct JournalMark: Hashable, Sendable {
         return writer.finish()
     }
 
-    /// Where it stands behind further entries; nil for bytes that are none.
+    /// The mark after appending `entries`, or nil if they are malformed.
     func advanced(over entries: ByteBuffer) -> JournalMark? {
         var (mark, reader) = (self, ByteReader(entries))
         while reader.readableBytes > 0 {
@@ -84,7 +85,7 @@ package struct JournalMark: Hashable, Sendable {
     }
 }
 
-/// What one put has added to a journal: node (8), varint counter, hybrid time (8), counted bytes.
+/// The data that one put appended to a journal: node (8 bytes), varint counter, hybrid time (8), length-prefixed bytes.
 struct JournalEntry {
     let dot: Dot
     let time: HybridTime
@@ -124,29 +125,29 @@ struct JournalEntry {
 }
 
 extension VersionMetadata {
-    /// Of a put: the journal that its value is the next entry of; `start` begins one.
+    /// The mark of the journal to which this put appends its value. `start` begins a new journal.
     package var appendsTo: JournalMark? { self.control(.appends).flatMap(JournalMark.init) }
 
-    /// Whether it is that of a put which goes on with a journal.
+    /// Whether this put appends to an existing journal.
     package var isAppending: Bool { self.appendsTo.map { $0 != .start } ?? false }
 
-    /// The same for a put whose value is the entry behind `mark`.
+    /// A copy for a put that appends its value after `mark`.
     package func appending(to mark: JournalMark) -> VersionMetadata {
         self.replacing([.appends], by: [(.appends, mark.field())])
     }
 }
 
 extension Version {
-    /// How far its journal goes; nil for any other value.
+    /// The mark at the end of the journal, or nil if the value is not a journal.
     package var journal: JournalMark? { self.metadata.control(.journal).flatMap(JournalMark.init) }
 
-    /// The bytes of its journal that lie before its value.
+    /// The number of journal bytes that precede the value. It is zero unless the version is a tail.
     package var bytesMissing: Int {
         self.journal.map { $0.length - self.journalStart.length - self.value.readableBytes } ?? 0
     }
 
-    /// The entries behind `mark`; nil unless it has them all and goes on from exactly what the mark stands for. The mark
-    /// `start` stands for the oldest entry that is still stored.
+    /// The entries after `mark`. Returns nil unless the version has all of them and they continue exactly from `mark`.
+    /// The mark `start` stands for the oldest entry that is still stored.
     package func entries(after mark: JournalMark) -> ByteBuffer? {
         let mark = mark == .start ? self.journalStart : mark
         guard let journal = self.journal, let entries = self.last(journal.length - mark.length),
@@ -155,8 +156,8 @@ extension Version {
         return entries
     }
 
-    /// How many bytes are new to a reader that has the journal up to `mark`; none where that is another journal, or where the entries
-    /// that follow the mark have been dropped.
+    /// The number of journal bytes after `mark`. It is zero if the mark belongs to another journal, or if the entries
+    /// that follow it have been dropped.
     package func bytes(after mark: JournalMark) -> Int {
         guard let journal = self.journal, journal.name == mark.name, journal.length > mark.length,
             mark.length >= self.journalStart.length
@@ -164,13 +165,14 @@ extension Version {
         return journal.length - mark.length
     }
 
-    /// The last bytes of the value; nil when it has fewer.
+    /// The last `count` bytes of the value, or nil if it is shorter.
     package func last(_ count: Int) -> ByteBuffer? {
         guard (0...self.value.readableBytes).contains(count) else { return nil }
         return self.value.getSlice(at: self.value.writerIndex - count, length: count)
     }
 
-    /// This put as the entry behind `mark`: a tail, or the whole of a new journal. Nil where the journal would be too long.
+    /// Converts this put into the journal entry after `mark`. The result is a tail, or a whole new journal. Returns nil
+    /// if the journal would be too long.
     package func entry(after mark: JournalMark) -> Version? {
         let trim = self.metadata.trim
         let start = trim?.window.start ?? .start
@@ -184,7 +186,7 @@ extension Version {
             metadata: self.metadata.replacing([.appends, .trim, .journal], by: [(.journal, field)]), value: entries)
     }
 
-    /// This tail with what `earlier` has before it; nil where it does not go on from there.
+    /// Prepends the entries of `earlier` to this tail. Returns nil if the tail does not continue that journal.
     package func joined(behind earlier: Version) -> Version? {
         guard let entries = earlier.journal.flatMap(self.entries),
             self.journalStart.length >= earlier.journalStart.length,
@@ -198,22 +200,23 @@ extension Version {
 }
 
 extension Siblings {
-    /// Whether one of them is a journal.
+    /// Whether any version is a journal.
     package var hasJournal: Bool { self.versions.contains { $0.journal != nil } }
 
-    /// Whether one of them is no more than the end of a journal.
+    /// Whether any version is only the tail of a journal.
     package var hasTail: Bool { self.versions.contains { $0.bytesMissing != 0 } }
 
-    /// Encoded siblings that are one journal and nothing else; nil, after a look at the first bytes, for all others.
+    /// Decodes a record whose only version is a journal. For any other record, returns nil after reading the first
+    /// bytes.
     package init?(journal record: ByteBuffer) {
         guard Self.isJournal(record) else { return nil }
         try? self.init(encoded: record)
     }
 
-    /// Whether encoded siblings are the end of a journal.
+    /// Whether an encoded record consists of the tail of a journal.
     package static func isTail(_ record: ByteBuffer) -> Bool { Siblings(journal: record)?.hasTail ?? false }
 
-    /// One journal, with other entries of it.
+    /// A copy of a single-journal record with `entries` as its value.
     package func with(entries: ByteBuffer) -> Siblings {
         self.with(versions: self.versions.map { $0.with(metadata: $0.metadata, value: entries) })
     }

@@ -6,10 +6,9 @@ package import NIOCore
 package struct JournalWindow: Hashable, Sendable {
     /// The mark before the oldest entry that is stored.
     package let start: JournalMark
-    /// The size of the collection, by the measure of its limit.
+    /// The size of the collection, as measured by `Collection.bytes`.
     package let liveBytes: Int
 
-    /// Creates a window.
     package init(start: JournalMark, liveBytes: Int) {
         self.start = start
         self.liveBytes = liveBytes
@@ -27,14 +26,13 @@ package struct JournalWindow: Hashable, Sendable {
     }
 }
 
-/// What a put of a large collection tells its coordinator. It is never stored. Pure value.
+/// The trimming instructions that a put of a large collection gives its coordinator. They are never stored.
 package struct JournalTrim: Hashable, Sendable {
     /// The window of the journal after the put.
     package let window: JournalWindow
     /// A long value is stored as several entries of about this size, so that later writes can drop them one by one.
     package let pieceBytes: Int
 
-    /// Creates the instruction for one put.
     package init(window: JournalWindow, pieceBytes: Int) {
         self.window = window
         self.pieceBytes = pieceBytes
@@ -53,7 +51,7 @@ extension VersionMetadata {
     /// Nil unless it is the metadata of a put that writes a large collection.
     package var trim: JournalTrim? { self.control(.trim).flatMap(JournalTrim.init) }
 
-    /// The same for a put that writes a large collection.
+    /// A copy with `trim` added, for a put that writes a large collection.
     package func trimming(_ trim: JournalTrim) -> VersionMetadata {
         var writer = ByteWriter()
         trim.window.encode(into: &writer)
@@ -81,14 +79,15 @@ extension Version {
     /// The mark before the oldest entry that its journal still has.
     package var journalStart: JournalMark { self.journalWindow?.start ?? .start }
 
-    /// The offsets of the bytes that a mark asks for with `isPage`; empty if this journal does not have the first.
+    /// The byte range of the page that `mark` requests (see `isPage`). Empty if the journal lacks the page's first
+    /// byte.
     package func page(_ mark: JournalMark) -> Range<Int> {
         mark.length..<mark.length + min(self.bytes(after: mark), Self.pageBytesMax)
     }
 
     private static let pageBytesMax = 1 << 20
 
-    /// The bytes of all entries that its journal still has, whether or not its value has them; 0 for any other value.
+    /// The size of all entries that the journal retains, even if this version is only a tail. Zero for other values.
     package var journalBytes: Int { self.journal.map { $0.length - self.journalStart.length } ?? 0 }
 }
 

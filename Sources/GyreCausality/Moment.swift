@@ -1,28 +1,28 @@
 package import GyreBase
 
-/// Parts what had been written in a cluster by some time from what is written later.
+/// A boundary between the writes that a cluster had made by some time and all later writes.
 ///
-/// Of each node that was asked it knows where its dots go on: they only count up, so no clock decides about what that node writes. What
-/// anybody else has written, such as a node that was down, is told apart by its date. Pure value; safe from any thread.
+/// For each node that was asked, the moment records the next dot that the node will issue. Dots only increase, so that
+/// node's writes are classified without a clock. Writes of other nodes, such as one that was down, are classified by
+/// their timestamps. Safe to use from any thread.
 package struct Moment: Hashable, Sendable {
     /// By author, the first dot that had not been issued.
     package private(set) var unissued: VersionVector
-    /// The latest date that was known to those who were asked.
+    /// The latest timestamp known to the nodes that were asked.
     package private(set) var date: HybridTime
 
-    /// Joins the two.
     package init(unissued: VersionVector = VersionVector(), date: HybridTime = .zero) {
         self.unissued = unissued
         self.date = date
     }
 
-    /// Takes in where the dots of another node go on, and, unless the date is fixed, what that node knows of dates.
+    /// Adds the dot counters of another node. Also takes the later timestamp, unless `isDateFixed`.
     package mutating func merge(_ other: Moment, isDateFixed: Bool = false) {
         self.unissued.merge(other.unissued)
         if !isDateFixed { self.date = max(self.date, other.date) }
     }
 
-    /// Whether the version had been written by then.
+    /// Whether the version was written before this moment.
     package func isAfter(_ version: Version) -> Bool { self.isAfter(version.dot, version.time) }
 
     func isAfter(_ dot: Dot, _ time: HybridTime) -> Bool {
@@ -30,10 +30,11 @@ package struct Moment: Hashable, Sendable {
         return next > 0 ? dot.counter < next : time <= self.date
     }
 
-    /// What a delete must have seen to remove what an object showed by then, and nothing that it shows since.
+    /// The context for a delete that removes the versions of `object` written before this moment, and no later ones.
     ///
-    /// That is more than the versions that go: an owner that has only heard of what they replaced must not go on showing that. An entry covers
-    /// all earlier dots of its author. Where a later version is among them, as a date allows, the old one stays.
+    /// It also covers what those versions superseded, so that a stale owner stops returning such values. A context
+    /// entry covers all earlier dots of its author. With timestamps, one of those dots can count as later than the
+    /// moment, and the older version is then kept too.
     package func context(of object: Siblings) -> VersionVector {
         var context = object.context
         for version in object.versions where !self.isAfter(version) { context.lower(below: version.dot) }

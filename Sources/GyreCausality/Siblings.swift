@@ -1,22 +1,25 @@
 package import GyreBase
 import NIOCore
 
-/// What one replica knows of one key: a dotted version vector set (Almeida et al., "Scalable and accurate causality
+/// One replica's record of one key: a dotted version vector set (Almeida et al., "Scalable and accurate causality
 /// tracking for eventually consistent stores", DAIS 2014).
 ///
-/// `context` covers every write ever seen for the key, `versions` are those among them that no other seen write supersedes.
-/// Invariants: versions are sorted by dot, one a dot, and covered by the context. Equal knowledge is an equal value and has
-/// equal bytes. Deviation from the paper: dots are explicit and counters are node-wide, so the context is a plain vector
-/// and a version needs no position in a list. Pure value; safe from any thread.
+/// `context` covers every write that the replica has seen for the key. `versions` are the seen writes that have not
+/// been superseded. They are sorted by dot, have unique dots, and are covered by the context. Replicas that have seen
+/// the same writes have equal values and equal encodings.
+///
+/// Unlike in the paper, dots are explicit and counters are node-wide. The context is therefore a plain vector, and a
+/// version's position in the list has no meaning. Safe to use from any thread.
 package struct Siblings: Hashable, Sendable {
-    /// The causal past, live versions included. What a client gets with an answer and gives back with its next put.
+    /// The causal context, which covers the current versions too. A client receives it with a read and returns it with
+    /// its next put.
     package private(set) var context: VersionVector
-    /// The concurrent values, sorted by dot; empty with a context is a tombstone.
+    /// The concurrent values, sorted by dot. A record with a context but no versions is a tombstone.
     package private(set) var versions: [Version]
     /// The ballots of a strict key; empty for all others.
     package internal(set) var ballots = Ballots()
 
-    /// Above this many siblings, new client data is refused; merge and repair never are.
+    /// The limit on siblings for client writes. It does not apply to merges and repairs.
     package static let siblingsMax = 100
     /// The most bytes that a restore or an import stores under one key: the largest record that still fits into a frame.
     package static let restoredBytesMax = 255 << 20
@@ -27,14 +30,14 @@ package struct Siblings: Hashable, Sendable {
         self.versions = []
     }
 
-    /// Puts together what the caller has checked: versions sorted by dot and covered by `context`.
+    /// The caller must ensure that `versions` are sorted by dot and covered by `context`.
     package init(context: VersionVector, sorted versions: [Version]) {
         self.context = context
         self.versions = versions
         self.checkInvariants()
     }
 
-    /// The same with ballots, which pin only versions among `versions`.
+    /// The ballots must pin only versions that are in `versions`.
     init(context: VersionVector, sorted versions: [Version], ballots: Ballots) {
         self.context = context
         self.versions = versions
@@ -42,14 +45,15 @@ package struct Siblings: Hashable, Sendable {
         self.checkInvariants()
     }
 
-    /// The same context and ballots with these versions: some or all of the present ones, possibly in another form.
+    /// A copy with the same context and ballots. `versions` must be a subset of the current versions, possibly
+    /// converted.
     package func with(versions: [Version]) -> Siblings {
         var ballots = self.ballots
         ballots.retain(versions)
         return Siblings(context: self.context, sorted: versions, ballots: ballots)
     }
 
-    /// Puts together what a checker or a test made up; nil when it breaks an invariant of the type.
+    /// A validating initializer for checkers and tests. Returns nil if the arguments break an invariant.
     package init?(context: VersionVector, versions: [Version]) {
         guard versions.allSatisfy({ context.covers($0.dot) }),
             zip(versions, versions.dropFirst()).allSatisfy({ $0.dot < $1.dot })
@@ -63,16 +67,16 @@ package struct Siblings: Hashable, Sendable {
     /// True when the key was written and every value of it was deleted.
     package var isTombstone: Bool { !self.context.isEmpty && self.versions.isEmpty }
 
-    /// True when `dot` is newer than all that is known of its node, as `put` demands.
+    /// Whether `dot` is newer than every dot of its node in the context, as `put` requires.
     ///
-    /// False for a dot that was just issued means that the key's context was forged or the node's disk was rolled back; the
-    /// coordinator must refuse the put.
+    /// If a newly issued dot is not fresh, the key's context was forged or the node's disk was rolled back. The
+    /// coordinator must then refuse the put.
     package func isFresh(_ dot: Dot) -> Bool { dot.counter > self.context.counter(of: dot.node) }
 
-    /// Adds `version`, which the coordinator has just named, and removes what its writer had seen.
+    /// Adds `version`, whose dot the coordinator has just issued, and removes the versions that its writer had seen.
     ///
-    /// The version's dot must be fresh (`isFresh`). A given context that claims to have seen this or a later dot of the
-    /// coordinator is forged, since it did not exist; the claim is cut back so that it cannot hide later puts.
+    /// The dot must be fresh (`isFresh`). A given context that covers this dot or a later one of the coordinator must
+    /// be forged. That entry is lowered, so that it cannot hide later puts.
     package mutating func put(_ version: Version, seen: Seen) {
         precondition(self.isFresh(version.dot), "dot \(version.dot) put again")
         self.remove(seen: seen)
@@ -83,14 +87,15 @@ package struct Siblings: Hashable, Sendable {
         self.checkInvariants()
     }
 
-    /// Removes what the writer had seen. Needs no dot: a concurrent put is not covered and stays.
+    /// Removes the versions that the writer had seen. A delete needs no dot. Concurrent puts are not covered, and
+    /// remain.
     package mutating func delete(seen: Seen) {
         self.remove(seen: seen)
         self.checkInvariants()
     }
 
-    /// What a reader sees at `wall`: without the values that expired, under the same context. With `date` only without those that were
-    /// also written since then.
+    /// A copy without the versions that have expired at `wall`, with the same context. If `date` is given, expired
+    /// versions written before it are kept.
     package func hidingExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Siblings {
         func isHidden(_ version: Version) -> Bool { version.isExpired(at: wall, datedSince: date) }
         guard self.versions.contains(where: isHidden) else { return self }
@@ -100,12 +105,13 @@ package struct Siblings: Hashable, Sendable {
         return copy
     }
 
-    /// What a reader sees who wants one value where `Heads` do not apply: the version with the latest hybrid time, of equal ones that with the
-    /// greater dot, under the context of all, so that the reader's next put supersedes all. Versions of a counter are added up, those of
-    /// a collection joined.
+    /// Reduces the siblings to one value, for buckets to which `Heads` does not apply.
+    ///
+    /// The version with the latest hybrid time wins, and the greater dot breaks a tie. Counters are summed and
+    /// collections are joined. The result keeps the whole context, so the reader's next put supersedes all siblings.
     package func showingLatest() -> Siblings { self.showingLatest(of: self.versions) }
 
-    /// The same, without what expired.
+    /// Like `showingLatest()`, but ignores the versions that have expired at `wall`.
     package func showingLatest(at wall: WallTime) -> Siblings {
         self.showingLatest(of: self.versions.filter { !$0.isExpired(at: wall) })
     }
@@ -113,7 +119,7 @@ package struct Siblings: Hashable, Sendable {
     private func showingLatest(of living: [Version]) -> Siblings {
         guard self.versions.count > 1 || living.isEmpty else { return self }
         var copy = self
-        // What expired tells which increments were deleted.
+        // Expired versions take part in the join, because they record which increments were deleted.
         copy.versions =
             living.max { ($0.time, $0.dot) < ($1.time, $1.dot) }.map { latest in
                 latest.collectionKind == nil
@@ -124,7 +130,7 @@ package struct Siblings: Hashable, Sendable {
         return copy
     }
 
-    /// The same with every value empty: contexts, dots, times and metadata only.
+    /// A copy with empty values. The context, dots, timestamps and metadata are kept.
     package func withoutValues() -> Siblings {
         var shown = self
         shown.versions = self.versions.map {
@@ -133,7 +139,7 @@ package struct Siblings: Hashable, Sendable {
         return shown
     }
 
-    /// Only what a merge and `Heads` need: no values, and no metadata of clients.
+    /// A copy with only what a merge and `Heads` need. It has no values and no client metadata.
     package func heads() -> Siblings {
         var shown = self
         shown.versions = self.versions.map {
@@ -142,19 +148,20 @@ package struct Siblings: Hashable, Sendable {
         return shown
     }
 
-    /// What the writer of `dot` may be told to have seen when the answer carries no values.
+    /// The context to return to the writer of `dot` when the response contains no values.
     ///
-    /// The whole context would cover siblings that the writer was never shown, and its next put would silently remove
-    /// them (INV 4). This one covers no version but `dot`, and always what the writer had given. It leaves out `dot` itself
-    /// when the same coordinator issued an older sibling, as one counter cannot cover the later of two without the
-    /// earlier; the writer's next put then leaves a sibling more, which loses nothing.
+    /// The whole context would cover siblings that the writer has never seen, and its next put would silently remove
+    /// them. This context covers no current version except `dot`, and always covers the context that the writer gave.
+    ///
+    /// It omits `dot` too if the same coordinator issued an older sibling, because one entry cannot cover the later dot
+    /// without the earlier one. The writer's next put then leaves an extra sibling, which loses no data.
     package func contextAfterPut(of dot: Dot) -> VersionVector {
         var result = self.context
         for version in self.versions where version.dot != dot { result.lower(below: version.dot) }
         return result
     }
 
-    /// What the writer of a delete may be told to have seen: all but the siblings that are left, which it was never shown.
+    /// The context to return after a delete. It excludes the remaining siblings, which the writer has never seen.
     package func contextAfterDelete() -> VersionVector {
         var result = self.context
         for version in self.versions { result.lower(below: version.dot) }
@@ -187,15 +194,14 @@ package struct Siblings: Hashable, Sendable {
 
 /// What a merge did.
 package struct MergeOutcome: Hashable, Sendable {
-    /// The value differs from before: a replica has something to write.
+    /// The record changed, so the replica must write it.
     package var changed = false
-    /// The two sides held different values under one dot, which breaks INV 3 and must be reported.
+    /// The two sides had different values for one dot. Dots must be unique, so this must be reported.
     package var clashed = false
 
     /// Neither changed nor clashed.
     package static let unchanged = MergeOutcome()
 
-    /// Joins the two.
     package init(changed: Bool = false, clashed: Bool = false) {
         self.changed = changed
         self.clashed = clashed
@@ -203,11 +209,12 @@ package struct MergeOutcome: Hashable, Sendable {
 }
 
 extension Siblings {
-    /// Takes in what another replica knows: keeps a version that both have, or that one has and the other's context does
-    /// not cover; joins the contexts. Commutative, associative, idempotent.
+    /// Merges another replica's record into this one. A version is kept if both have it, or if one has it and the
+    /// other's context does not cover it. The contexts are joined. The merge is commutative, associative and
+    /// idempotent.
     ///
-    /// Should one dot name two values, which INV 3 forbids, the one with the greater bytes is kept, so that all replicas
-    /// still agree. Allocates nothing when `other` knows nothing new.
+    /// If one dot has two values, which should never happen, the greater encoding wins so that all replicas still
+    /// agree. Does not allocate if `other` contains nothing new.
     @discardableResult
     package mutating func merge(_ other: Siblings) -> MergeOutcome {
         if other.context.isEmpty { return .unchanged }
@@ -223,7 +230,7 @@ extension Siblings {
             self = result
             return MergeOutcome(changed: true, clashed: outcome.clashed)
         }
-        // Each side first forgets what the other has superseded; what is left on both sides belongs to the result.
+        // Each side first drops the versions that the other has superseded. The result is the union of the rest.
         var news = other
         let outcome = self.dropSuperseded(by: other)
         news.dropSuperseded(by: self)
@@ -233,13 +240,14 @@ extension Siblings {
         return MergeOutcome(changed: true, clashed: outcome.clashed)
     }
 
-    /// Whether a merge into siblings with the context `known` leaves exactly these: they know all of it, and none of their versions
-    /// was known there, so that none can have been superseded or have other content.
+    /// Whether merging these siblings into a record with the context `known` yields exactly these siblings. That is the
+    /// case if this context covers `known`, and `known` covers none of these versions.
     package func replacesAll(of known: VersionVector) -> Bool {
         self.context.descends(from: known) && self.versions.allSatisfy { !known.covers($0.dot) }
     }
 
-    /// Removes the versions that `other` has seen and no longer holds; settles clashes. Both are sorted, so one pass does.
+    /// Removes the versions that `other` has seen and no longer has, and resolves clashes. Both lists are sorted, so
+    /// one pass suffices.
     @discardableResult
     private mutating func dropSuperseded(by other: Siblings) -> MergeOutcome {
         var outcome = MergeOutcome()
@@ -261,7 +269,7 @@ extension Siblings {
         return outcome
     }
 
-    /// Both lists in one, sorted by dot; of a dot in both, the one in `a`.
+    /// The union of both lists, sorted by dot. If a dot is in both, the version from `a` is used.
     static func united(_ a: [Version], _ b: [Version]) -> [Version] {
         if b.isEmpty { return a }
         if a.isEmpty { return b }

@@ -1,13 +1,13 @@
 package import GyreBase
 package import NIOCore
 
-/// What the first bytes of encoded siblings say, without a look at the rest.
+/// The information in the header of an encoded record.
 package struct SiblingsSummary: Hashable, Sendable {
     /// How many versions follow; zero for a tombstone or a key never written.
     package let versionCount: Int
-    /// True when one of them has an expiry, so that a reader must look at the clock.
+    /// Whether any version has an expiry, in which case a reader must check the clock.
     package let hasExpiry: Bool
-    /// True when one of them is a journal.
+    /// Whether any version is a journal.
     package let hasJournal: Bool
 }
 
@@ -23,28 +23,29 @@ private enum Format {
     static let expiry: UInt8 = 0x01
     /// Flags of one version: it has metadata.
     static let metadata: UInt8 = 0x02
-    /// The fewest bytes of a version: context index, counter, time, flags and the length of the value.
+    /// The minimum size of an encoded version: context index, counter, time, flags and value length.
     static let versionBytesMin = 12
 }
 
 extension Siblings {
-    /// How many versions encoded siblings hold, from their first bytes; nil when these are of no known form.
+    /// The number of versions in an encoded record, read from its header. Nil if the header is invalid.
     package static func versionCount(of record: ByteBuffer) -> Int? {
         var rest = ByteReader(record)
         return (try? self.readSummary(from: &rest))?.versionCount
     }
 
-    /// The most versions that `init(decoding:)` accepts; concurrent puts may pass `siblingsMax`, never this.
+    /// The maximum number of versions that `init(decoding:)` accepts. Concurrent puts may exceed `siblingsMax`, but
+    /// never this limit.
     package static let siblingsDecodedMax = 4_096
 
-    /// Appends the one canonical form; equal values append equal bytes.
+    /// Appends the canonical encoding. Equal values have equal bytes.
     package func encode(into buffer: inout ByteWriter) {
         let (flags, bytes) = self.head
         buffer.reserveCapacity(minimumWritableBytes: bytes)
         self.encode(flags, into: &buffer)
     }
 
-    /// The first byte, and the most bytes of all.
+    /// The flags byte, and an upper bound on the encoded size.
     private var head: (flags: UInt8, bytes: Int) {
         var bytes = 11 + self.context.encodedBytesMax + self.ballots.entries.count * Ballots.usualPrefixBytes
         var flags = Format.version
@@ -64,7 +65,7 @@ extension Siblings {
         for version in self.versions { version.encode(within: self.context, into: &buffer) }
     }
 
-    /// What `encode` appends, alone.
+    /// The canonical encoding in a new buffer.
     package var encoded: ByteBuffer {
         let (flags, bytes) = self.head
         var writer = ByteWriter(capacity: bytes)
@@ -72,22 +73,22 @@ extension Siblings {
         return writer.finish()
     }
 
-    /// Reads what `encode` wrote, all of `buffer`.
+    /// Decodes a record that fills all of `buffer`.
     package init(encoded buffer: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(buffer)
         try self.init(decoding: &reader)
         try reader.requireEnd()
     }
 
-    /// Reads what `encode` wrote and leaves the rest of `buffer` unread. Values are slices that share its storage.
+    /// Reads what `encode` wrote and leaves the rest of `buffer` unread. The values are slices that share its storage.
     ///
-    /// Refuses every other form: an unknown format, versions unsorted or outside the context, flags that say something
-    /// else than the versions, anything above its limit.
+    /// Throws for any non-canonical input: an unknown format, versions that are unsorted or outside the context, flags
+    /// that contradict the versions, or an exceeded limit.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         var start = buffer
         let summary = try Self.readSummary(from: &buffer)
         let context = try VersionVector(decoding: &buffer)
-        // A forged count must not reserve more memory than the bytes behind it could fill.
+        // A forged count must not reserve more memory than the remaining bytes could fill.
         guard summary.versionCount * Format.versionBytesMin <= buffer.readableBytes else { throw .truncated }
         var versions: [Version] = []
         versions.reserveCapacity(summary.versionCount)
@@ -108,7 +109,7 @@ extension Siblings {
         self.init(context: context, sorted: versions, ballots: ballots)
     }
 
-    /// The context of encoded siblings, without a look at the versions behind it, which may still be malformed.
+    /// Decodes only the context of an encoded record. The versions are not validated.
     package static func context(of record: ByteBuffer) throws(DecodeError) -> VersionVector {
         var reader = ByteReader(record)
         _ = try self.readSummary(from: &reader)
@@ -135,10 +136,12 @@ extension Siblings {
         return (try? Siblings(encoded: head)) == nil ? nil : head
     }
 
-    /// The usual put, without a look at the value that it replaces: what is left of `record`, and its context. Nil unless that has one version,
-    /// which is earlier and was seen, and neither has metadata.
+    /// The fast path for an ordinary put, which does not decode the replaced value. Returns the new record and its
+    /// context. Returns nil unless `record` has a single version that is older and was seen, and neither version has
+    /// metadata.
     ///
-    /// A record with ballots takes this path only if its version is marked, and `proposal` has a higher ballot of the same cluster.
+    /// A record with ballots takes this path only if its version is marked, and `proposal` has a higher ballot of the
+    /// same cluster.
     package static func replacing(
         _ record: ByteBuffer, by version: Version, seen: Seen, proposal: WriteProposal? = nil
     ) -> (ByteBuffer, VersionVector)? {
@@ -170,22 +173,23 @@ extension Siblings {
         return (writer.finish(), context)
     }
 
-    /// Reads only the first bytes of what `encode` wrote: constant time, no allocation. The rest may still be malformed.
+    /// Decodes only the header, in constant time and without allocating. The rest is not validated.
     package static func peek(_ buffer: ByteBuffer) throws(DecodeError) -> SiblingsSummary {
         var reader = ByteReader(buffer)
         return try self.readSummary(from: &reader)
     }
 
-    /// Whether the first bytes say that there is one version, a journal.
+    /// Whether the header shows that the record's only version is a journal.
     package static func isJournal(_ record: ByteBuffer) -> Bool { record.withUnsafeReadableBytes(self.isJournal) }
 
-    /// The same for plain bytes.
+    /// Like `isJournal(_:)`, for raw bytes.
     package static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let start = Ballots.prefixBytes(of: bytes)
         return bytes.count > start + 1 && bytes[start] & Format.someJournal != 0 && bytes[start + 1] == 1
     }
 
-    /// The hash of encoded siblings. That of one journal leaves out the entries, for which its mark stands: each tail has the hash of the whole.
+    /// The hash of an encoded record. If its only version is a journal, the entries are excluded, because the mark
+    /// already contains their checksum. A tail thus has the same hash as the whole journal.
     package static func hash(_ record: ByteBuffer, seed: UInt64) -> UInt64 {
         record.withUnsafeReadableBytes { bytes in
             guard self.isJournal(bytes), let journal = try? Siblings(encoded: record) else {
@@ -195,11 +199,11 @@ extension Siblings {
         }
     }
 
-    /// The value that a reader of a bucket with `conflicts=lww` sees, a slice of `buffer`; nil for a tombstone and for what cannot be
-    /// read. Expiry is not looked at. Allocates nothing for one version, which is the rule.
+    /// The value that a reader of a bucket with `conflicts=lww` sees, as a slice of `buffer`. Nil for a tombstone or a
+    /// malformed record. Expiry is ignored. Does not allocate in the usual case of one version.
     package static func latestValue(of buffer: ByteBuffer) -> ByteBuffer? { self.latest(of: buffer)?.value }
 
-    /// The same, and whether it is a collection.
+    /// Like `latestValue(of:)`, but also reports whether the value is a collection.
     package static func latest(of buffer: ByteBuffer) -> (value: ByteBuffer, isCollection: Bool)? {
         var rest = ByteReader(buffer)
         guard let summary = try? self.readSummary(from: &rest) else { return nil }
@@ -209,13 +213,14 @@ extension Siblings {
                 ($0.value, $0.collectionKind != nil)
             }
         }
-        // Behind the context lie the dot, in two integers, and the content.
+        // Skip the context and the two integers of the dot. The content follows.
         guard VersionVector.skip(in: &rest), (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil
         else { return nil }
         return Version.value(inContent: &rest)
     }
 
-    /// The latest date among encoded siblings; nil for a tombstone and for what cannot be read. Allocates nothing for one version.
+    /// The latest timestamp in an encoded record, or nil for a tombstone or a malformed record. Does not allocate for a
+    /// single version.
     package static func latestTime(of buffer: ByteBuffer) -> HybridTime? {
         var rest = ByteReader(buffer)
         guard let summary = try? self.readSummary(from: &rest), VersionVector.skip(in: &rest) else { return nil }
@@ -230,7 +235,8 @@ extension Siblings {
         return latest
     }
 
-    /// The earliest expiry among encoded siblings; nil where none has one and for what cannot be read. Allocates nothing for one version.
+    /// The earliest expiry in an encoded record, or nil if it has none or is malformed. Does not allocate for a single
+    /// version.
     package static func earliestExpiry(of buffer: ByteBuffer) -> WallTime? {
         var rest = ByteReader(buffer)
         guard let summary = try? self.readSummary(from: &rest), summary.hasExpiry, VersionVector.skip(in: &rest)
@@ -282,7 +288,7 @@ extension Siblings {
 }
 
 extension Version {
-    /// The most bytes one version takes, its dot included.
+    /// An upper bound on the encoded size, including the dot.
     var encodedBytesMax: Int {
         49 + (self.metadata.isEmpty ? 0 : self.metadata.encodedBytesMax) + self.value.readableBytes
     }
@@ -293,7 +299,7 @@ extension Version {
         self.encodeContent(into: &buffer)
     }
 
-    /// Appends all but the dot: time (8 bytes), flags, then expiry and metadata if the flags say so, then the value.
+    /// Appends everything except the dot: time (8 bytes), flags, the optional expiry and metadata, and the value.
     func encodeContent(into buffer: inout ByteWriter) {
         let hasMetadata = !self.metadata.isEmpty
         buffer.writeInteger(self.time.rawValue)
@@ -313,14 +319,14 @@ extension Version {
         var metadata = VersionMetadata.none
         if flags & Format.metadata != 0 {
             metadata = try VersionMetadata(decoding: &buffer)
-            // Without this, no metadata would have two forms.
+            // Empty metadata would otherwise have two encodings.
             if metadata.isEmpty { throw .invalid(field: "version flags") }
         }
         let value = try buffer.readCounted(bytesMax: Self.valueBytesMax)
         self.init(dot: dot, time: time, expiry: expiry, metadata: metadata, value: value)
     }
 
-    /// The value in what `encodeContent` wrote, without a look at most of the rest; nil for what cannot be read.
+    /// Extracts the value from what `encodeContent` wrote, skipping most other fields. Nil for malformed input.
     static func value(inContent buffer: inout ByteReader) -> (value: ByteBuffer, isCollection: Bool)? {
         guard (try? buffer.readFixed(as: UInt64.self)) != nil, let flags = try? buffer.readFixed(as: UInt8.self) else {
             return nil
@@ -334,8 +340,8 @@ extension Version {
         return (try? buffer.readCounted(bytesMax: Self.valueBytesMax)).map { ($0, isCollection) }
     }
 
-    /// True when the content of `self` has smaller canonical bytes than that of `other`: the order in which replicas agree
-    /// on one of two values under one dot. Allocates; only for that broken case.
+    /// Whether the encoded content of `self` sorts before that of `other`. Replicas use this order to choose between
+    /// two values with the same dot. It allocates, but runs only in that error case.
     func contentPrecedes(_ other: Version) -> Bool {
         var mine = ByteWriter()
         var theirs = ByteWriter()

@@ -1,17 +1,17 @@
 package import GyreBase
 package import NIOCore
 
-/// One value of a key as one put stored it; several at once are siblings.
+/// The value that one put stored for a key. Concurrent versions are siblings.
 ///
-/// Pure value; safe from any thread. The buffers may be slices that keep the bytes they were read from alive.
+/// The buffers may be slices, which keep their source buffer alive. Safe to use from any thread.
 package struct Version: Hashable, Sendable {
-    /// The name of the put; no other put has it.
+    /// The unique identifier of the put.
     package let dot: Dot
-    /// When the coordinator took the put, for people and last-write-wins buckets; never for causality.
+    /// When the coordinator accepted the put. Used for display and last-write-wins, never for causality.
     package let time: HybridTime
-    /// From when on the value is no longer shown; nil when it lives until it is superseded.
+    /// When the value expires, or nil if it has no TTL.
     package let expiry: WallTime?
-    /// What the client said about the value.
+    /// The content type, the client's fields and the control fields.
     package let metadata: VersionMetadata
     /// The value itself, at most `valueBytesMax` bytes.
     package let value: ByteBuffer
@@ -19,7 +19,6 @@ package struct Version: Hashable, Sendable {
     /// The longest value that is decoded. What clients may store is configured lower (32 MiB by default).
     package static let valueBytesMax = 256 << 20
 
-    /// Names what one put stored.
     package init(dot: Dot, time: HybridTime, expiry: WallTime?, metadata: VersionMetadata, value: ByteBuffer) {
         invariant(value.readableBytes <= Self.valueBytesMax, "value of \(value.readableBytes) bytes")
         self.dot = dot
@@ -29,23 +28,24 @@ package struct Version: Hashable, Sendable {
         self.value = value
     }
 
-    /// True when the value is no longer to be shown at `wall`, and was written since `date` if there is one.
+    /// Whether the value has expired at `wall`. If `date` is given, the value must also have been written at or after
+    /// it.
     package func isExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Bool {
         guard let expiry = self.expiry else { return false }
         return expiry <= wall && date.map { $0 <= self.time.wall } ?? true
     }
 }
 
-/// What the writer of a put or a delete has seen of the key.
+/// The versions that the writer of a put or a delete has seen, and that the write therefore supersedes.
 package enum Seen: Hashable, Sendable {
-    /// Exactly what this context covers; it came with an earlier answer.
+    /// The versions that this context covers. The writer received it in an earlier response.
     case given(VersionVector)
-    /// Whatever the coordinator holds.
+    /// All versions that the coordinator stores.
     case overwrite
-    /// Nothing: a put becomes a sibling of everything there is, a delete removes nothing.
+    /// No versions. A put becomes a sibling of all existing versions, and a delete removes nothing.
     case blind
 
-    /// Whether the writer had seen a version that is held.
+    /// Whether the writer had seen the stored version with this dot.
     package func covers(_ dot: Dot) -> Bool {
         switch self {
         case .given(let context): context.covers(dot)

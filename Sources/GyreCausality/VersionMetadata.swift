@@ -1,9 +1,9 @@
 package import GyreBase
 package import NIOCore
 
-/// One name with a value that a client stores beside its data, such as `X-Riak-Meta-*` of the HTTP interface.
+/// A name and value that a client stores with its data, such as an `X-Riak-Meta-*` header of the HTTP interface.
 ///
-/// Pure value; safe from any thread.
+/// Safe to use from any thread.
 package struct MetadataField: Hashable, Sendable {
     /// The name, as the client gave it.
     package let name: ByteBuffer
@@ -17,13 +17,13 @@ package struct MetadataField: Hashable, Sendable {
     }
 }
 
-/// What a client says about a value: its content type and fields of its own.
+/// The metadata of a value: its content type and its named fields.
 ///
-/// Invariant: within the limits below, so that whatever exists can be encoded and decoded again. The order of the fields
-/// is the client's and part of the value. Pure value; safe from any thread.
+/// Every instance is within the limits below, so it can always be encoded and decoded again. The fields keep the
+/// client's order, which is significant for equality. Safe to use from any thread.
 package struct VersionMetadata: Hashable, Sendable {
-    /// As it is encoded, so that reading and copying it builds nothing. Nil for none: all empty buffers share one count of references, which
-    /// threads would take from each other at every copy of a put.
+    /// The encoded form, so that decoding and copying build no objects. Empty metadata is nil, because all empty
+    /// buffers share one reference count, on which threads would contend whenever a put is copied.
     private let bytes: ByteBuffer?
 
     /// The content type, not interpreted; empty when the client gave none.
@@ -45,17 +45,17 @@ package struct VersionMetadata: Hashable, Sendable {
 
     /// The longest content type.
     package static let contentTypeBytesMax = 255
-    /// The most fields.
+    /// The maximum number of client fields.
     package static let fieldsMax = 64
-    /// The same with those of the store's own.
+    /// The maximum number of fields, including control fields.
     static let storedFieldsMax = 127
-    /// The most bytes of one field, name and value together.
+    /// The maximum size of one field's name and value together.
     package static let fieldBytesMax = 4_096
 
-    /// Takes bytes that `encode` could have written.
+    /// `bytes` must be a valid encoding. It is not checked.
     init(encoded bytes: ByteBuffer?) { self.bytes = bytes?.readableBytes == 2 ? nil : bytes }
 
-    /// Takes what the client said, or refuses what is above a limit.
+    /// Creates metadata from a client's values. Throws if a limit is exceeded.
     package init(contentType: ByteBuffer, fields: [MetadataField]) throws(DecodeError) {
         guard contentType.readableBytes <= Self.contentTypeBytesMax else {
             throw .tooLong(bytes: UInt64(contentType.readableBytes), bytesMax: UInt64(Self.contentTypeBytesMax))
@@ -79,13 +79,14 @@ package struct VersionMetadata: Hashable, Sendable {
         self.init(encoded: writer.finish())
     }
 
-    /// True when there is nothing to say.
+    /// Whether there is no content type and no field.
     package var isEmpty: Bool { if case .none = self.bytes { true } else { false } }
 
-    /// The most bytes `encode` appends.
+    /// An upper bound on the encoded size.
     package var encodedBytesMax: Int { self.bytes?.readableBytes ?? 2 }
 
-    /// Appends the one canonical form: content type (counted), count of fields, name and value (counted) of each.
+    /// Appends the canonical encoding: the content type, the number of fields, and each field's name and value. All
+    /// strings are length-prefixed.
     package func encode(into buffer: inout ByteWriter) {
         if let bytes = self.bytes { buffer.writeImmutableBuffer(bytes) } else { buffer.writeInteger(0 as UInt16) }
     }
@@ -105,7 +106,8 @@ package struct VersionMetadata: Hashable, Sendable {
         self.init(encoded: buffer.slice(ofLast: before - buffer.readableBytes))
     }
 
-    /// Finds the parts in bytes that were checked. Within the limits a length has two bytes at most, and the count one.
+    /// An iterator over validated metadata bytes. The limits ensure that a length takes at most two bytes, and the
+    /// field count one.
     struct Walk {
         private let bytes: UnsafeRawBufferPointer
         private var offset = 0
@@ -117,7 +119,7 @@ package struct VersionMetadata: Hashable, Sendable {
             self.offset += 1
         }
 
-        /// Where the next field lies.
+        /// The byte ranges of the next field, or nil at the end.
         mutating func next() -> (name: Range<Int>, value: Range<Int>)? {
             self.offset < self.bytes.count ? (self.counted(), self.counted()) : nil
         }
@@ -132,7 +134,7 @@ package struct VersionMetadata: Hashable, Sendable {
                     == other.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
             }
             guard part.count >= 8 else { return stored.elementsEqual(other) }
-            // By words, and the end first, where content types differ.
+            // Compare eight bytes at a time. Start with the end, where content types differ.
             return isSame(at: part.count - 8) && (0..<part.count / 8).allSatisfy { isSame(at: $0 * 8) }
         }
 
@@ -144,7 +146,7 @@ package struct VersionMetadata: Hashable, Sendable {
         }
     }
 
-    /// Looks at the parts; nil where there is nothing.
+    /// Calls `body` with an iterator over the fields. Returns nil if the metadata is empty.
     @inline(__always)
     func walk<Result>(_ body: (inout Walk) -> Result?) -> Result? {
         guard let bytes = self.bytes else { return nil }
@@ -154,7 +156,7 @@ package struct VersionMetadata: Hashable, Sendable {
         }
     }
 
-    /// A part that a walk has found.
+    /// The bytes of a range that a `Walk` returned.
     func slice(_ part: Range<Int>) -> ByteBuffer {
         self.bytes.flatMap { $0.getSlice(at: $0.readerIndex + part.lowerBound, length: part.count) } ?? ByteBuffer()
     }

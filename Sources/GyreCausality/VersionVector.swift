@@ -1,33 +1,33 @@
 package import GyreBase
 
-/// A set of dots, said in one counter a node: the causal past of a key.
+/// A set of dots, represented by one counter per node. It is the causal context of a key.
 ///
-/// An entry `(n, c)` covers every dot of `n` up to `c` that exists for the key. That is sound although node-wide
-/// counters leave gaps, because a coordinator's dot leaves it only when it is durable in its own record of the key,
-/// so that whoever learns of dot `c` learns of every earlier dot of `n` for that key with it.
+/// An entry `(n, c)` covers every dot of `n` up to `c` that exists for the key. This is sound although node-wide
+/// counters leave gaps, because a coordinator sends a dot only after it is durable in its own record of the key. Any
+/// node that learns of dot `c` thus also learns of every earlier dot of `n` for that key.
 ///
-/// Invariant: entries are sorted by node, one a node, counters at least 1. Equal sets are equal values and have equal
-/// bytes. Pure value; safe from any thread.
+/// Entries are sorted by node, with one entry per node and counters of at least 1. Equal sets therefore have equal
+/// values and equal encodings. Safe to use from any thread.
 package struct VersionVector: Hashable, Sendable {
     /// The highest covered dot of each node, sorted by node.
     package private(set) var entries: [Dot]
 
-    /// The most entries that `init(decoding:)` accepts: far above any honest history, low enough to bound a forged one.
+    /// The maximum number of entries that `init(decoding:)` accepts. Real contexts stay far below it, and it bounds the
+    /// size of forged ones.
     package static let actorsMax = 1_024
-    /// The fewest bytes of an encoded entry: a node and a counter of one byte.
+    /// The minimum size of an encoded entry: a node ID and a one-byte counter.
     private static let entryBytesMin = 9
 
-    /// Covers nothing.
     package init() { self.entries = [] }
 
-    /// Covers what the `entries` cover, in any order; of several for one node the highest counts.
+    /// Creates a vector that covers `entries`, which may be in any order. The highest counter of each node is kept.
     package init(_ entries: [Dot]) {
         self.entries = []
         self.entries.reserveCapacity(entries.count)
         for dot in entries { self.record(dot) }
     }
 
-    /// Keeps `entries` as they are: the caller has them sorted by node, one a node.
+    /// `entries` must be sorted by node, with one entry per node.
     init(sorted entries: [Dot]) {
         invariant(zip(entries, entries.dropFirst()).allSatisfy { $0.node < $1.node }, "entries unsorted: \(entries)")
         self.entries = entries
@@ -58,7 +58,7 @@ package struct VersionVector: Hashable, Sendable {
         return true
     }
 
-    /// Covers what either covers: the least vector that descends from both. Allocates only when it must grow.
+    /// Extends the vector to cover everything that `other` covers. Allocates only if it must grow.
     package mutating func merge(_ other: VersionVector) {
         if self.entries.isEmpty {
             self.entries = other.entries
@@ -73,7 +73,7 @@ package struct VersionVector: Hashable, Sendable {
         invariant(self.descends(from: other), "join of \(other) lost an entry")
     }
 
-    /// Covers what both cover.
+    /// The vector that covers exactly the dots that both vectors cover.
     package func intersection(_ other: VersionVector) -> VersionVector {
         if other.descends(from: self) { return self }
         let common = self.entries.compactMap { entry -> Dot? in
@@ -83,7 +83,7 @@ package struct VersionVector: Hashable, Sendable {
         return VersionVector(sorted: common)
     }
 
-    /// Raises the entry of the dot's node to the dot; covers it afterwards.
+    /// Raises the entry of the dot's node, if necessary, so that it covers `dot`.
     package mutating func record(_ dot: Dot) {
         let index = self.position(of: dot.node)
         if index < self.entries.count, self.entries[index].node == dot.node {
@@ -93,10 +93,9 @@ package struct VersionVector: Hashable, Sendable {
         }
     }
 
-    /// Sets the entry of the dot's node to the dot even when the entry was higher.
+    /// Sets the entry of the dot's node to `dot`, even if the entry was higher.
     ///
-    /// Only the node itself may call this, with the newest dot it ever issued: whatever claims to have seen a later one
-    /// was forged.
+    /// Only that node may call this, with the newest dot that it has issued. A higher entry must then have been forged.
     mutating func reset(to dot: Dot) {
         self.record(dot)
         self.entries[self.position(of: dot.node)] = dot
@@ -114,7 +113,7 @@ package struct VersionVector: Hashable, Sendable {
         }
     }
 
-    /// Where the entry of `node` is or belongs, by binary search.
+    /// The index of the entry for `node`, or the index at which to insert it.
     func position(of node: NodeID) -> Int {
         var low = 0
         var high = self.entries.count
@@ -152,7 +151,7 @@ package struct VersionVector: Hashable, Sendable {
 // MARK: - Bytes (docs/internals/storage-format.md)
 
 extension VersionVector {
-    /// The most bytes `encode` appends.
+    /// An upper bound on the encoded size.
     var encodedBytesMax: Int { 10 + self.entries.count * 18 }
 
     /// Appends the one canonical form: the count, then node (8 bytes, big-endian) and counter (varint) of each entry.
@@ -164,7 +163,7 @@ extension VersionVector {
         }
     }
 
-    /// Moves behind what `encode` wrote without keeping it; false when the bytes end before.
+    /// Skips an encoded vector. Returns false if it is truncated or malformed.
     static func skip(in buffer: inout ByteReader) -> Bool {
         guard let count = try? buffer.readVarint(), count <= UInt64(Self.actorsMax) else { return false }
         for _ in 0..<Int(count) {
@@ -183,7 +182,7 @@ extension VersionVector {
         guard count <= UInt64(Self.actorsMax) else {
             throw .tooMany(count: count, countMax: UInt64(Self.actorsMax))
         }
-        // A forged count must not reserve more memory than the bytes behind it could fill.
+        // A forged count must not reserve more memory than the remaining bytes could fill.
         guard Int(count) * Self.entryBytesMin <= buffer.readableBytes else { throw .truncated }
         var entries: [Dot] = []
         entries.reserveCapacity(Int(count))

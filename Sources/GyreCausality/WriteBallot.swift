@@ -8,16 +8,15 @@ package struct WriteBallot: Hashable, Comparable, Sendable {
 
     /// A reading of the proposer's ballot counter.
     @usableFromInline package let number: UInt64
-    /// Identifies one life of one node. The lowest bit is set in the second ballot of a lock.
+    /// Identifies one incarnation of one node. The lowest bit is set in the second ballot of a lock.
     @usableFromInline package let proposer: UInt64
 
-    /// Joins the two.
     package init(number: UInt64, proposer: UInt64) {
         self.number = number
         self.proposer = proposer
     }
 
-    /// The ballot that the owners promised to the lock which uses this one.
+    /// The first of a lock's two ballots, which the owners promised when they granted the lock.
     package var first: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer & ~1) }
 
     /// The ballot of the write under a lock. No other ballot lies between it and `first`.
@@ -46,12 +45,10 @@ package struct WriteBallot: Hashable, Comparable, Sendable {
 package struct WriteProposal: Hashable, Sendable {
     /// The cluster in which the ballot was issued.
     package let cluster: ClusterID
-    /// The ballot.
     package let ballot: WriteBallot
     /// Whether the put is a plain `SET`, for which no owner has made a promise.
     package let isPlainSet: Bool
 
-    /// Joins the parts.
     package init(cluster: ClusterID, ballot: WriteBallot, isPlainSet: Bool) {
         self.cluster = cluster
         self.ballot = ballot

@@ -1,5 +1,5 @@
 extension Collection {
-    /// When the first member expires that is shown at `now`, in milliseconds since 1970; nil if none has an expiry.
+    /// The earliest member expiry after `now`, in milliseconds since 1970, or nil if there is none.
     package func nextExpiry(after now: UInt64) -> UInt64? {
         guard self.hasExpiringMembers else { return nil }
         var next: UInt64?

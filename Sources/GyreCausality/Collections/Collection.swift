@@ -1,62 +1,65 @@
 import GyreBase
 package import NIOCore
 
-/// A set, a hash, a sorted set or a list: members that merge one by one.
+/// A set, hash, sorted set, list or stream, whose members merge individually.
 ///
-/// Each member remembers the write that brought it, and the collection which writes it has seen. So a join keeps what is on both sides, and what
-/// the other side has not seen; what it has seen and does not hold was removed there. Adding wins over a removal that had not seen it. Joining
-/// is commutative, associative and idempotent. Pure value.
+/// Each member records the write that added it, and the collection records the writes that it has seen. A join keeps a
+/// member if both sides have it, or if one side has it and the other has not seen its write. A side that has seen the
+/// write but lacks the member must have removed it. An addition therefore wins over a concurrent removal. The join is
+/// commutative, associative and idempotent.
 package struct Collection: Equatable, Sendable {
     package enum Kind: UInt8, CaseIterable, Sendable {
         case set = 1
         /// Fields with values.
         case hash = 2
-        /// Members with their scores, as texts.
+        /// Members with their scores, which are stored as text.
         case sorted = 3
-        /// Elements under their places (`placeKey`).
+        /// Elements keyed by their position (`placeKey`).
         case list = 4
-        /// Entries under their moments.
+        /// Entries keyed by their stream ID.
         case stream = 5
     }
 
-    /// Commands let no collection grow beyond about so many bytes; a join may.
+    /// The approximate size limit that commands enforce. A join may exceed it.
     package static let bytesMax = 32 << 20
 
     package let kind: Kind
-    /// Members sorted by key, but for the `unsettled` ones.
+    /// The members, sorted by key. Changes to the `unsettled` keys are not applied here yet.
     private var tree = RankedTree<Member>()
-    /// The writes whose members are here or were removed, up to a counter for each node.
+    /// The writes that this collection has seen. Their members are either present or were removed.
     private(set) var seen = VersionVector()
-    /// Single such writes, in their order. What their nodes wrote before them may lie in a sibling that nobody has seen here.
+    /// Further seen writes, sorted. They are listed individually because earlier writes of the same nodes may be in a
+    /// sibling that this collection has not seen.
     private(set) var dots: [Dot] = []
-    /// How often anything was changed since it was read.
+    /// The number of changes since the collection was read.
     package private(set) var changeCount = 0
-    /// How often a member was put since it was read.
+    /// The number of members put since the collection was read.
     package private(set) var putCount = 0
-    /// What was put, or with nil removed, since it was read from a journal; nil where it has to be written whole.
+    /// The members put or removed (nil) since the collection was read from a journal. The dictionary is nil if the
+    /// collection must be written whole.
     private(set) var changes: [ByteBuffer: Member?]?
-    /// The keys among them that the trees do not know yet: these are shared with what was read, and a change of them would copy a path.
+    /// The keys in `changes` that are not applied to the trees yet. The trees are shared with the collection that was
+    /// read, so each update would copy a path.
     private var unsettled: [ByteBuffer] = []
-    /// Whether one of those came or went, so that the tree has members at other places.
+    /// Whether an unsettled change adds or removes a member, which makes the ranks in `tree` stale.
     private var isShifted = false
-    /// How many members there are, those that have ended too.
+    /// The number of members, including expired ones.
     private var size = 0
-    /// About how many bytes it is stored in.
+    /// The approximate encoded size.
     package private(set) var bytes = 0
-    /// How many members have an end.
+    /// The number of members that have an expiry.
     private var ending = 0
-    /// The order of scores, for a sorted set that is kept for long or looked at after a change.
+    /// The index by score. It is built for a sorted set that is cached, or that is read after a change.
     private var ranks: Ranking?
-    /// The order of hashes, once it was scanned in pages.
+    /// The index by hash. It is built by the first paged scan.
     private var hashes: Ranking?
-    /// What its removed numbers had counted.
+    /// The tallies of the numbers that were removed.
     var hidden = HiddenNumbers()
-    /// Whether a member is a number, or was one since it was read.
+    /// Whether any member is a number, or has been one since the collection was read.
     private var hadNumber = false
-    /// Of a long list.
+    /// The totals over the segments of a long list.
     package private(set) var sums = SegmentSums()
 
-    /// One without members.
     package init(_ kind: Kind) { self.kind = kind }
 
     init(_ kind: Kind, members: [Member], seen: VersionVector, dots: [Dot]) {
@@ -77,17 +80,17 @@ package struct Collection: Equatable, Sendable {
             }
     }
 
-    /// From now on it notes what is changed, and keeps what would take long to find out for each command.
+    /// Prepares the collection for caching: starts tracking changes, and builds the score index of a sorted set.
     mutating func keepForLong() {
         self.changes = [:]
         if self.kind == .sorted { self.ranks = Ranking(self.members) }
     }
 
-    // MARK: - Looking
+    // MARK: - Reading
 
     package var isEmpty: Bool { self.size == 0 }
 
-    /// Whether it may have a number, hidden or not.
+    /// Whether the collection may contain a number, including a hidden one.
     package var hasNumbers: Bool { self.hadNumber || self.hasHidden }
 
     /// Sorted by key.
@@ -99,10 +102,10 @@ package struct Collection: Equatable, Sendable {
         return copy
     }
 
-    /// Makes looks by place and by score quick again after changes.
+    /// Applies pending changes to the trees, so that lookups by rank and by score are fast again.
     package mutating func settle() {
         if self.isShifted || self.ranks != nil { self.settleAll() }
-        // Commands that add and look in turn would otherwise sort all members each time.
+        // Without the index, alternating writes and reads would sort all members each time.
         if self.kind == .sorted, self.ranks == nil, self.changeCount > 0 { self.ranks = Ranking(self.members) }
     }
 
@@ -111,12 +114,13 @@ package struct Collection: Equatable, Sendable {
         (self.unsettled, self.isShifted) = ([], false)
     }
 
-    /// What is shown at `now`, milliseconds since 1970, in the order of the keys' bytes; `body` answers false to end it.
+    /// Calls `body` for each member that is live at `now` (milliseconds since 1970), in key order, until it returns
+    /// false.
     package func forEach(at now: UInt64, _ body: (_ key: ByteBuffer, _ value: ByteBuffer) -> Bool) {
         self.members.forEach(0..<self.size) { !$0.isLive(at: now) || body($0.key, $0.value) }
     }
 
-    /// How many are shown.
+    /// The number of members that are live at `now`.
     package func count(at now: UInt64) -> Int {
         guard self.ending > 0, now > 0 else { return self.size }
         var count = 0
@@ -127,7 +131,7 @@ package struct Collection: Equatable, Sendable {
         return count
     }
 
-    /// Whether no member is shown.
+    /// Whether no member is live at `now`.
     package func isEmpty(at now: UInt64) -> Bool {
         guard self.ending == self.size else { return false }
         var isEmpty = true
@@ -138,7 +142,7 @@ package struct Collection: Equatable, Sendable {
         return isEmpty
     }
 
-    /// The member at a place in the order of keys, where those count that have ended.
+    /// The member at a rank in key order. Expired members count toward the rank.
     package subscript(place: Int) -> (key: ByteBuffer, value: ByteBuffer) {
         let member = self.member(at: place)
         return (member.key, member.value)
@@ -150,7 +154,7 @@ package struct Collection: Equatable, Sendable {
         return member
     }
 
-    /// The place that a key has, or would have.
+    /// The rank of `key`, or the rank at which it would be inserted.
     package func place(of key: ByteBuffer) -> Int {
         (self.isShifted ? self.members : self.tree).rank(near: key.outline) { Self.order($0, key) < 0 }
     }
@@ -158,7 +162,7 @@ package struct Collection: Equatable, Sendable {
     /// A sorted set in the order of its scores.
     package var ranking: Ranking { self.settled.ranks ?? Ranking(self.members) }
 
-    /// The members in the order of their hashes, which is kept up to date from now on.
+    /// Returns the members in hash order. The index is maintained from now on.
     package mutating func hashOrder() -> Ranking {
         self.settleAll()
         let order = self.hashes ?? Ranking(self.tree, byHash: true)
@@ -166,7 +170,7 @@ package struct Collection: Equatable, Sendable {
         return order
     }
 
-    /// About what the trees take for each member.
+    /// The approximate memory that the trees use per member, in bytes.
     package var memberFootprint: Int { 140 + (self.kind == .sorted ? 60 : 0) + (self.hashes == nil ? 0 : 60) }
 
     /// The value of a member; nil if it is not there.
@@ -174,20 +178,20 @@ package struct Collection: Equatable, Sendable {
         self.member(key).flatMap { $0.isLive(at: now) ? $0.value : nil }
     }
 
-    /// Whether a member is something that was added to.
+    /// Whether a member is a number, which means that it has been incremented.
     package func isNumber(_ key: ByteBuffer) -> Bool {
         if case .count = self.member(key)?.content { true } else { false }
     }
 
-    /// When a member ends; nil for never, and for one that is not there.
+    /// The expiry of a member, or nil if it has none or does not exist.
     package func end(of key: ByteBuffer) -> UInt64? { self.member(key)?.end }
 
-    /// The concurrent values of a member, the one that is shown last. The dot is nil for the write that is being made.
+    /// The concurrent values of a member, with the visible one last. The dot is nil for the write in progress.
     package func writes(of key: ByteBuffer) -> [(value: ByteBuffer, dot: Dot?)] {
         self.member(key).map { (($0.rivals ?? []) + [$0]).map { ($0.value, $0.origin?.dot) } } ?? []
     }
 
-    /// The keys at these places, each with the write whose value is shown.
+    /// Calls `body` with the key at each of these ranks, and the dot of the write whose value is visible.
     package func forEachWriter(_ places: Range<Int>, _ body: (_ key: ByteBuffer, Dot?) -> Void) {
         self.members.forEach(places) { member in
             body(member.key, member.origin?.dot)
@@ -200,9 +204,9 @@ package struct Collection: Equatable, Sendable {
         return self.find(key).member
     }
 
-    /// What the tree has under a key.
+    /// Looks up a key in `tree`, ignoring unsettled changes.
     private func find(_ key: ByteBuffer) -> (place: Int, member: Member?) {
-        // The outline of a short key is all of it, so no bytes of another need be fetched.
+        // The outline contains all of a short key, so the comparison need not fetch the bytes of other keys.
         let (outline, length) = (key.outline, key.readableBytes)
         let isShort = length <= MemoryLayout<UInt128>.size
         let place = self.tree.rank(near: outline) { isShort ? $0.readableBytes < length : Self.order($0, key) < 0 }
@@ -214,7 +218,7 @@ package struct Collection: Equatable, Sendable {
 
     // MARK: - Changing
 
-    /// Puts a member in place of all that is there under its key; true when none was shown at `now`.
+    /// Sets a member, replacing all of its concurrent values. Returns true if no such member was live at `now`.
     @discardableResult
     package mutating func put(
         _ key: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until end: UInt64? = nil, at now: UInt64 = 0
@@ -222,13 +226,13 @@ package struct Collection: Equatable, Sendable {
         self.change(key, to: Member(key: key, content: .bytes(value), end: end))?.isLive(at: now) != true
     }
 
-    /// Gives the member at a place another value.
+    /// Replaces the value of the member at a rank.
     package mutating func replace(at place: Int, with value: ByteBuffer) {
         let old = self.member(at: place)
         _ = self.change(old.key, from: old, to: Member(key: old.key, content: .bytes(value)))
     }
 
-    /// Adds to the number that a member is, and keeps its end; the caller has looked at it.
+    /// Increments a member and keeps its expiry. The caller must have checked its current value.
     package mutating func add(_ change: Int64, to key: ByteBuffer, at now: UInt64) {
         var member = Member(key: key, content: .count(Counter(), adding: change))
         if let old = self.member(key), old.isLive(at: now) {
@@ -244,14 +248,14 @@ package struct Collection: Equatable, Sendable {
             case (.bytes(let value), let origin?):
                 member.content = .count(Counter(value, origin.time, origin.dot), adding: change)
             case (.bytes(let value), nil):
-                // Put by the same write: a value like any other.
+                // The same write has just set this member, so the sum is stored as a plain value.
                 member.content = .bytes(ByteBuffer(string: String((Counter.number(value) ?? 0) &+ change)))
             }
         }
         _ = self.change(key, to: member)
     }
 
-    /// Gives a member another end; nil for none.
+    /// Sets the expiry of a member. Nil removes the expiry.
     package mutating func expire(_ key: ByteBuffer, at end: UInt64?, now: UInt64) {
         guard let value = self.value(of: key, at: now) else { return }
         guard self.isNumber(key), let (counter, added) = self.member(key)?.sum else {
@@ -267,7 +271,7 @@ package struct Collection: Equatable, Sendable {
         self.change(key, to: nil)?.isLive(at: now) ?? false
     }
 
-    /// Removes a member unless somebody has put it whose write `context` does not cover.
+    /// Removes a member, unless one of its values comes from a write that `context` does not cover.
     package mutating func remove(_ key: ByteBuffer, seenBy context: VersionVector) {
         guard let member = self.member(key),
             ([member] + (member.rivals ?? [])).allSatisfy({ $0.origin.map { context.covers($0.dot) } ?? true })
@@ -286,7 +290,7 @@ package struct Collection: Equatable, Sendable {
     /// Whether any member has an expiry, past or future.
     package var hasExpiringMembers: Bool { self.ending > 0 }
 
-    /// Removes the members that had ended by then.
+    /// Removes the members that have expired by `moment`.
     package mutating func removeEnded(by moment: UInt64) {
         guard self.ending > 0 else { return }
         let old = self
@@ -314,12 +318,12 @@ package struct Collection: Equatable, Sendable {
         self.changes?.updateValue(member, forKey: key)
     }
 
-    /// Changes a collection that has no `changes`.
+    /// Sets or removes a member without recording the change. Use this only while `changes` is nil.
     mutating func set(_ key: ByteBuffer, to member: Member?) {
         self.count(member, inPlaceOf: self.store(member, under: key))
     }
 
-    /// Changes the trees; returns what they had.
+    /// Updates the trees and returns the previous member.
     private mutating func store(_ member: Member?, under key: ByteBuffer) -> Member? {
         let (place, old) = self.find(key)
         if let member {
@@ -360,7 +364,7 @@ package struct Collection: Equatable, Sendable {
         (self.bytes, self.ending, self.hadNumber, self.sums) = (bytes, ending, hasNumber, sums)
     }
 
-    /// Does again what a write that had seen all of this has done; `dot` is nil for one that is being made.
+    /// Replays a write that had seen this whole collection. `dot` is nil for the write in progress.
     mutating func apply(_ members: [Member], removed: [ByteBuffer], seen: VersionVector, by dot: Dot?) {
         for member in members { self.set(member.key, to: member) }
         for key in removed { self.set(key, to: nil) }
@@ -370,7 +374,7 @@ package struct Collection: Equatable, Sendable {
         self.dots = dot.map { [$0] } ?? []
     }
 
-    /// Below zero when `a` comes before `b` in the order of their bytes.
+    /// Compares two keys bytewise. The result is negative if `a` comes first.
     package static func order(_ a: ByteBuffer, _ b: ByteBuffer) -> Int {
         a.withUnsafeReadableBytes { a in b.withUnsafeReadableBytes { self.order(a, $0) } }
     }
@@ -382,7 +386,7 @@ package struct Collection: Equatable, Sendable {
 
     // MARK: - Joining
 
-    /// Members and their rivals, each by itself: sorted by key, those of one key by origin.
+    /// All members and their rivals as a flat list, sorted by key and then by origin.
     private var everyMember: [Member] {
         var all: [Member] = []
         all.reserveCapacity(self.size)
@@ -395,7 +399,7 @@ package struct Collection: Equatable, Sendable {
         return all
     }
 
-    /// Takes in what another one of the same kind knows.
+    /// Merges another collection of the same kind into this one.
     package mutating func join(_ other: Collection) {
         var (mine, theirs) = (self.everyMember[...], other.everyMember[...])
         var joined: [Member] = []
@@ -424,16 +428,16 @@ package struct Collection: Equatable, Sendable {
 
     func hasSeen(_ dot: Dot) -> Bool { self.seen.covers(dot) || self.dots.contains(dot) }
 
-    /// Notes the writes that whoever changes it was shown.
+    /// Records that the writer of this collection has seen the writes in `context`.
     package mutating func see(_ context: VersionVector) {
         self.seen.merge(context)
         self.dots.removeAll { self.seen.covers($0) }
     }
 
-    /// Stands for the write itself as the base of a copied number, whose old parts name dots of another key.
+    /// A placeholder for the dot of the write that copies a number. The number's old parts have dots of another key.
     static let copied = Dot(node: NodeID(rawValue: 0), counter: 1)
 
-    /// A copy for another key, where each member is new.
+    /// A copy to store under another key. All of its members count as new.
     package var anew: Collection {
         var copy = Collection(self.kind)
         copy.replaceAll(

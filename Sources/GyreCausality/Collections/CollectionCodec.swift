@@ -1,9 +1,9 @@
 import GyreBase
 package import NIOCore
 
-/// Collections as values of versions. `docs/internals/storage-format.md` shows the bytes, which are frozen.
+/// Encodes collections as the values of versions. The encoding is frozen (docs/internals/storage-format.md).
 extension Collection.Kind {
-    /// The content type of its versions, which older programs keep as they keep any.
+    /// The content type of a version of this kind. Older programs preserve it like any other content type.
     package var contentType: StaticString {
         switch self {
         case .set: "application/x-gyre-set"
@@ -14,7 +14,7 @@ extension Collection.Kind {
         }
     }
 
-    /// The kind that a version with this metadata is.
+    /// The kind of collection that `metadata` describes, or nil if it describes no collection.
     package init?(_ metadata: VersionMetadata) {
         let found = metadata.walk { walk in
             walk.type.isEmpty ? nil : Self.allCases.first { walk.has($0.contentType, at: walk.type) }
@@ -27,12 +27,12 @@ extension Collection.Kind {
         (try? VersionMetadata(contentType: ByteBuffer(staticString: $0.contentType), fields: [])) ?? .none
     }
 
-    /// What a put of such a collection says about its value.
+    /// The metadata for a put of a collection of this kind.
     package var metadata: VersionMetadata { Self.metadata[Int(self.rawValue) - 1] }
 }
 
 extension Version {
-    /// Nil for a value of its own.
+    /// Nil if the value is not a collection.
     package var collectionKind: Collection.Kind? { Collection.Kind(self.metadata) }
 }
 
@@ -43,16 +43,16 @@ extension Collection {
     private static let hasEnd: UInt8 = 4
     private static let keyBytesMax = Version.valueBytesMax
 
-    /// The collection that a version is; nil for what is none, or cannot be read.
+    /// Decodes the collection in a version. Returns nil if the version is not a collection or cannot be decoded.
     package init?(_ version: Version) { self.init(version, isStored: true) }
 
-    /// `isStored` is false for a version on its way to the disk, whose own members are still new.
+    /// `isStored` is false for a version that is not stored yet. The members that it adds then have no origin.
     init?(_ version: Version, isStored: Bool) {
         guard let kind = version.collectionKind, version.bytesMissing == 0 else { return nil }
         var (bytes, versionOrigin) = (version.value, Origin?(Origin(time: version.time, dot: version.dot)))
         var entries = ByteReader(version.journal == nil ? ByteBuffer() : version.value)
         if version.isLargeJournal {
-            // Its oldest entry is a change like any other.
+            // A large journal has no initial snapshot. Its oldest entry is an ordinary change.
             self.init(kind)
             guard self.replay(&entries, isStored: isStored) else { return nil }
             self.hidden = HiddenNumbers()
@@ -67,7 +67,7 @@ extension Collection {
         guard self.replay(&entries, isStored: isStored) else { return nil }
     }
 
-    /// Reads a whole collection that the write `versionOrigin` has stored; nil for one that is being made.
+    /// Decodes a whole collection that the write `versionOrigin` stored. The origin is nil for the write in progress.
     init?(_ kind: Kind, _ bytes: ByteBuffer, by versionOrigin: Origin?) {
         var (reader, hidden) = (ByteReader(bytes), HiddenNumbers())
         if bytes.getInteger(at: bytes.readerIndex) == Self.formWithHidden {
@@ -82,7 +82,7 @@ extension Collection {
         self.hidden = hidden
     }
 
-    /// Does what further entries of its journal say; false for bytes that are none.
+    /// Applies further journal entries. Returns false if they are malformed.
     mutating func replay(_ entries: inout ByteReader, isStored: Bool) -> Bool {
         do throws(DecodeError) {
             while entries.readableBytes > 0 {
@@ -164,7 +164,7 @@ extension Collection {
         let width = RankedTree<Member>.initialWidth
         var leaves: [[Member]] = []
         var members: [Member] = []
-        // As a rule one is added next.
+        // Leave room for one more member, because the next operation usually adds one.
         members.reserveCapacity(min(Int(count) + 1, width))
         for _ in 0..<Int(count) {
             let member = try Self.member(&reader, versionOrigin, seen)
@@ -217,8 +217,8 @@ extension Collection {
         return Member(key: key, content: .count(counter, adding: 0), end: end, origin: origin)
     }
 
-    /// The value of the version that is to carry it. Whoever stores it has called `see` with the context that it was shown, under which
-    /// nothing is missing.
+    /// The encoded collection, for use as the value of a version. The caller must first call `see` with the context of
+    /// its read, and the collection must reflect every write that this context covers.
     package var encoded: ByteBuffer {
         let members = self.members
         var count = 0
@@ -232,10 +232,10 @@ extension Collection {
         return writer.finish()
     }
 
-    /// The same with only the members that were changed, and behind them the keys of those that were removed; nil where that is not known.
+    /// The changed members, encoded as in `encoded`, followed by the removed keys. Nil if changes are not tracked.
     var encodedChanges: ByteBuffer? { self.encodedChanges(copying: [], removing: []) }
 
-    /// The same with further members that were not changed, which keep their origins, and further keys to remove.
+    /// Like `encodedChanges`, but adds the unchanged members `copies`, which keep their origins, and removes `expired`.
     func encodedChanges(copying copies: [Member], removing expired: [ByteBuffer]) -> ByteBuffer? {
         guard let changes = self.changes else { return nil }
         var members: [Member] = []
@@ -250,7 +250,7 @@ extension Collection {
             if let rivals = member?.rivals { members += rivals }
             if let member { members.append(member) } else { removed.append(key) }
         }
-        // The order of a dictionary must reach nobody.
+        // Sort the output, so that it does not depend on the dictionary's order.
         let order = members.indices.sorted { a, b in
             members[a].outline == members[b].outline
                 ? members[a].precedes(members[b]) : members[a].outline < members[b].outline
@@ -293,8 +293,8 @@ extension Collection {
         }
     }
 
-    /// The version as its coordinator stores it beside siblings that its writer had not seen. A counter has one sum for each coordinator, so what is
-    /// added now goes on top of what it has added there.
+    /// The form in which the coordinator stores `version` next to siblings that its writer had not seen. A counter has
+    /// one total per coordinator, so new increments are added to this coordinator's totals in those siblings.
     static func stored(_ version: Version, beside others: [Version], byRules: Bool = false) -> Version {
         guard !others.isEmpty, var all = Collection(version, isStored: false) else { return version }
         var isChanged = false
@@ -305,7 +305,8 @@ extension Collection {
         return isChanged ? version.with(metadata: version.metadata, value: all.encodedWithHidden) : version
     }
 
-    /// `latest` with what all `versions` of its kind hold, as far as they are still shown; the others tell what was removed.
+    /// `latest`, joined with all `versions` of the same kind. A version that is not in `living` is emptied first, so it
+    /// contributes only removals.
     static func joined(_ latest: Version, with versions: [Version], living: [Version]) -> Version {
         guard versions.count > 1, var all = Collection(latest) else { return latest }
         for version in versions where version.dot != latest.dot {

@@ -1,20 +1,21 @@
 import GyreBase
 package import NIOCore
 
-/// A collection as far as its journal was read: the first entry is all of it, and each further one has what a write changed. Pure value.
+/// A collection, as of the last journal entry that was read. The first entry of a journal contains the whole
+/// collection, and each later entry contains the changes of one write.
 package struct CollectionJournal: Sendable {
-    /// A journal may be longer by so much, so that a short one is not begun anew all the time.
+    /// Extra journal length that is always allowed, so that a short journal is not rewritten constantly.
     private static let slackBytes = 16 << 10
 
     package private(set) var all: Collection
     package private(set) var mark: JournalMark
-    /// About how many bytes the collection had when the journal began.
+    /// The approximate size of the collection when the journal began.
     private let firstBytes: Int
     /// Whether the journal drops its oldest entries instead of being rewritten.
     package private(set) var isLarge: Bool
     /// The mark before the oldest entry that is stored.
     private(set) var start: JournalMark
-    /// The entries from `start` to `mark`. A list has none here, because it never becomes large.
+    /// The entries from `start` to `mark`. Empty for a list, because a list never becomes large.
     private(set) var entries = JournalEntries()
     /// The length of the journal when its start was last seen to move.
     private(set) var trimmedAt = 0
@@ -22,7 +23,7 @@ package struct CollectionJournal: Sendable {
     /// The bytes of the entries that are stored.
     package var bytes: Int { self.mark.length - self.start.length }
 
-    /// Reads a whole journal; nil for a version that is none.
+    /// Decodes a whole journal. Returns nil if the version is not the journal of a collection.
     package init?(_ version: Version) {
         var reader = ByteReader(version.value)
         guard let mark = version.journal, let all = Collection(version),
@@ -37,13 +38,14 @@ package struct CollectionJournal: Sendable {
         self.all.keepForLong()
     }
 
-    /// Reads on to the end of `version`, which is a tail that goes on from here or any whole journal; nil for anything else.
+    /// Advances to the end of `version`, which must be a tail that continues this journal, or any whole journal.
+    /// Returns nil otherwise.
     package consuming func following(_ version: Version) -> CollectionJournal? {
         guard let mark = version.journal, let entries = version.entries(after: self.mark) else {
             return CollectionJournal(version)
         }
         guard entries.readableBytes > 0 else { return self }
-        // A copy, since members would keep alive all that came with these bytes.
+        // Copy the entries. Otherwise the members would keep the whole source buffer alive.
         let copy = ByteBuffer(bytes: entries.readableBytesView)
         var reader = ByteReader(copy)
         guard self.all.replay(&reader, isStored: true) else { return nil }
@@ -67,17 +69,18 @@ package struct CollectionJournal: Sendable {
         return bytes == 0 ? tail.journal == self.mark : bytes <= tail.value.readableBytes
     }
 
-    /// Makes pages of a scan quick from now on.
+    /// Builds and maintains the hash index, which makes paged scans fast.
     package mutating func keepHashOrder() { _ = self.all.hashOrder() }
 
-    /// What a put stores that makes `changed` of this; nil where the collection has to be written whole.
+    /// The journal entry that turns this collection into `changed`, or nil if the collection must be written whole.
     ///
-    /// That is when most of the journal is out of date or came after its beginning, which makes each change pay a constant share of it.
+    /// A rewrite is due when most of the journal is obsolete or was appended after the first entry. Its amortized cost
+    /// per change is then constant.
     package func entry(for changed: Collection, listsHidden: Bool = false) -> (
         value: ByteBuffer, metadata: VersionMetadata
     )? {
         guard !self.isLarge else { return nil }
-        // The head of a long list begins anew with each seal.
+        // Each seal rewrites the head of a long list.
         let base =
             changed.isLong
             ? changed.bytes + 8 * Self.slackBytes : min(self.firstBytes, changed.bytes + changed.hidden.bytes)
@@ -92,7 +95,8 @@ package struct CollectionJournal: Sendable {
 }
 
 extension Siblings {
-    /// The same with each journal as the value that its last writer would have written whole, without hidden numbers: for all who know no journals.
+    /// Converts each journal to the whole value that its last writer would have stored, without hidden numbers. This is
+    /// for readers that do not support journals.
     package func withoutJournals() -> Siblings {
         let versions = self.versions.map { version in
             guard version.journal != nil else { return version }

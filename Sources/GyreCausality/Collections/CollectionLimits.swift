@@ -1,15 +1,15 @@
 /// How large the collections of a bucket may grow (docs/internals/collections.md#large-collections). Pure value.
 package struct CollectionLimits: Hashable, Sendable {
-    /// The limits where concurrent writes can leave siblings, all of which must fit into one frame.
+    /// The limits for buckets in which concurrent writes can leave siblings, all of which must fit into one frame.
     package static let ordinary = CollectionLimits.large.withoutLarge
     /// The limits in a strict bucket without linked regions.
     package static let large = CollectionLimits(largeAboveBytes: Collection.bytesMax, bytesMax: 128 << 20)
 
     /// A collection that grows beyond this size becomes *large*: its journal is trimmed instead of being rewritten.
     package let largeAboveBytes: Int
-    /// Commands let no hash, set, sorted set or stream grow beyond about this size.
+    /// The approximate size limit that commands enforce for a hash, set, sorted set or stream.
     package private(set) var bytesMax: Int
-    /// Whether a collection may become large, and a large one be changed.
+    /// Whether a collection may become large, and whether a large one may be changed.
     package private(set) var allowsLarge = true
 
     /// Tests and simulations choose smaller limits.
@@ -41,7 +41,7 @@ package struct CollectionLimits: Hashable, Sendable {
         return self.allowsLarge && collection.bytes > self.largeAboveBytes
     }
 
-    /// What the put of a whole large collection tells its coordinator.
+    /// The `JournalTrim` for a put that rewrites a whole large collection.
     package func trim(ofWhole liveBytes: Int) -> JournalTrim {
         JournalTrim(window: JournalWindow(start: .start, liveBytes: liveBytes), pieceBytes: self.pieceBytes)
     }
@@ -50,8 +50,8 @@ package struct CollectionLimits: Hashable, Sendable {
     var pieceBytes: Int { max(64, self.largeAboveBytes / 2_048) }
     /// One write drops no further entries after it has copied this much.
     var copiedBytesMax: Int { max(4 * self.pieceBytes, self.largeAboveBytes / 2) }
-    /// Every write trims a journal that is longer.
+    /// Above this journal length, every write trims the journal.
     var urgentJournalBytes: Int { self.bytesMax + self.bytesMax / 2 }
-    /// A write that would make a journal longer stores the whole collection instead.
+    /// The maximum journal length. A write that would exceed it stores the whole collection instead.
     var journalBytesMax: Int { 2 * self.bytesMax - self.bytesMax / 8 }
 }

@@ -3,13 +3,13 @@ package import NIOCore
 
 /// Cuts the value of a put into several entries of a journal, without building its members.
 extension Collection {
-    /// What `bytes` is at most for a collection that was encoded whole; nil if the value is not one.
+    /// An upper bound on `bytes` for an encoded whole collection, or nil if `value` is not one.
     ///
-    /// The result is close for a collection whose members are all new, as in a restore or an import.
+    /// The bound is tight if all members are new, as in a restore or an import.
     package static func estimatedBytes(ofEncoded value: ByteBuffer) -> Int? {
         var reader = ByteReader(value)
         guard let count = try? Self.readHead(&reader).count else { return nil }
-        // A member counts for 16 bytes besides its key and its value, of which at least 3 are stored.
+        // `bytes` counts 16 bytes of overhead per member, and the encoding already contains at least 3 of them.
         return value.readableBytes + 13 * count
     }
 

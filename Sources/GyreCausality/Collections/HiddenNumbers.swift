@@ -1,15 +1,18 @@
 import GyreBase
 package import NIOCore
 
-/// The parts of numbers that were removed from a collection. A coordinator that adds beside the removal goes on with its old sum, and only these
-/// say how much of that is gone. They follow from the entries of a journal, so only a whole collection stores them. Pure value.
+/// The tallies of numbers that were removed from a collection.
+///
+/// A coordinator that increments a number concurrently with its removal continues from its old total. Only these
+/// tallies show how much of that total was removed. They can be derived from the entries of a journal, so normally only
+/// a whole collection stores them.
 struct HiddenNumbers: Sendable {
     struct Number: Keyed {
         let outline: UInt128
         let key: ByteBuffer
-        /// When it was last written; the oldest are forgotten first.
+        /// When the number was last written. The oldest numbers are discarded first.
         var time: HybridTime
-        /// An encoded `Counter`: most are only handed on.
+        /// A `Counter`. It stays encoded because most tallies are only copied.
         var tally: ByteBuffer
 
         var counter: Counter { Counter(encoded: self.tally) ?? Counter() }
@@ -21,7 +24,7 @@ struct HiddenNumbers: Sendable {
     }
 
     private var tree = RankedTree<Number>()
-    /// About how many bytes they are stored in.
+    /// The approximate encoded size.
     private(set) var bytes = 0
 
     init() {}
@@ -62,14 +65,14 @@ struct HiddenNumbers: Sendable {
         self.tree.replace(at: place, with: known)
     }
 
-    /// Takes as long as the smaller of the two is.
+    /// Takes time proportional to the smaller of the two sets.
     mutating func join(_ other: HiddenNumbers) {
         var other = other
         if other.bytes > self.bytes { swap(&self, &other) }
         for number in other.all { self.add(number) }
     }
 
-    /// Appends their count, then key, time and tally of each. Beyond a limit, the oldest are left out.
+    /// Appends the count, then the key, time and tally of each number. The oldest are omitted to meet the limits.
     func encode(into writer: inout ByteWriter, countMax: Int, bytesMax: Int) {
         let all = self.all
         var (kept, left) = (Array(all.indices), bytesMax)
@@ -104,7 +107,7 @@ struct HiddenNumbers: Sendable {
 }
 
 extension Collection.Member {
-    /// Its parts that `new` does not go on with, all seen.
+    /// The parts of this member's counter that `new` does not carry forward, marked as seen.
     func hidden(by new: @autoclosure () -> Self?) -> HiddenNumbers.Number? {
         guard self.hasNumber else { return nil }
         var counter = self.sum.counter.parts(newerThan: new()?.sum.counter ?? Counter())
@@ -118,15 +121,15 @@ extension Collection.Member {
 extension Collection {
     /// The first byte of a collection that begins with its hidden numbers.
     static let formWithHidden: UInt8 = 2
-    /// So many are kept in any case, and otherwise as many as there are members.
+    /// The limit on hidden numbers is this count or the number of members, whichever is greater.
     private static let hiddenLeast = 1_024
 
     package var hasHidden: Bool { self.hidden.bytes > 0 }
 
-    /// Whether the write that is being made puts a member.
+    /// Whether the write in progress puts a member.
     var hasNewMembers: Bool { !self.members.forEach(0..<self.count(at: 0)) { $0.origin != nil } }
 
-    /// As `encoded`, for a bucket that merges by the rules.
+    /// Like `encoded`, but preceded by the hidden numbers. Used in buckets with `conflicts=lww`.
     package var encodedWithHidden: ByteBuffer {
         guard self.hasHidden else { return self.encoded }
         var writer = ByteWriter(capacity: 96 + self.bytes + self.hidden.bytes)
@@ -150,7 +153,8 @@ extension Collection {
         return writer.finish()
     }
 
-    /// Takes over the hidden numbers of a collection that this one replaces, and hides those that it does not go on with.
+    /// Inherits the hidden numbers of `old`, which this collection replaces, and hides the numbers of `old` that are
+    /// not carried forward.
     package mutating func hideNumbers(of old: Collection) {
         self.hidden.join(old.hidden)
         self.hideMembers(of: old)
@@ -167,7 +171,8 @@ extension Collection {
         self.hidden.join(HiddenNumbers(sorted: numbers))
     }
 
-    /// Lets numbers that are being added to know what was added to them in `other`, by all or by one coordinator; false when there are none.
+    /// For each number that the write in progress increments, merges in its increments from `other`. If `author` is
+    /// given, only that coordinator's increments are merged. Returns false if there was no such number.
     mutating func joinNumbers(of other: Collection, addedBy author: NodeID?) -> Bool {
         var isChanged = false
         for var member in self.members[0..<self.count(at: 0)] where member.origin == nil {

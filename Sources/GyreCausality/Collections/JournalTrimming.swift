@@ -87,7 +87,8 @@ extension CollectionJournal {
         return .entry(value, changed.kind.metadata.appending(to: self.mark).trimming(trim))
     }
 
-    /// Small writes take turns, so that each step is worth its fixed costs.
+    /// How many bytes this write should trim. Small writes trim only occasionally, to amortize the fixed cost of a
+    /// step.
     private func bytesToDrop(for changed: Collection, writing bytes: Int, _ limits: CollectionLimits) -> Int {
         let length = self.bytes + bytes
         // Expired fields count as live until a step finds them.

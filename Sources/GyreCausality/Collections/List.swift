@@ -1,13 +1,13 @@
 package import NIOCore
 
-/// What a member of a list is.
+/// A member of a list: either one element, or a reference to a segment.
 package enum ListPart: Sendable {
     case element(ByteBuffer)
     case segment(Segment)
 
     fileprivate var length: Int { if case .segment(let segment) = self { segment.length } else { 1 } }
 
-    /// Its elements; nil where its segment is not among these, or damaged.
+    /// The elements of this part, or nil if its segment is damaged or missing from `segments`.
     package func elements(in segments: [SegmentID: ByteBuffer]) -> [ByteBuffer]? {
         switch self {
         case .element(let element): [element]
@@ -16,13 +16,14 @@ package enum ListPart: Sendable {
     }
 }
 
-/// Lists. A long one has more elements than members, so an *index* counts elements and a *rank* members.
+/// List operations. A long list has more elements than members, so an *index* counts elements and a *rank* counts
+/// members.
 extension Collection {
-    /// The distance of two elements that were pushed one after the other: as many fit in between.
+    /// The distance between the positions of two consecutive pushes. It leaves room for later insertions.
     package static let placeStep: Int64 = 1 << 20
 
-    /// The key of an element at a place. Keys have the order of places; the mark, which is made by chance, keeps two elements apart that two
-    /// sides have put at the same one.
+    /// The key of an element at position `place`. Keys sort by position. The random `mark` distinguishes elements that
+    /// were concurrently put at the same position.
     package static func placeKey(_ place: Int64, mark: UInt64) -> ByteBuffer {
         var key = ByteBufferAllocator().buffer(capacity: 16)
         key.writeInteger(UInt64(bitPattern: place) ^ 1 << 63)
@@ -30,13 +31,13 @@ extension Collection {
         return key
     }
 
-    /// The place that a key stands for.
+    /// The position that `key` encodes.
     package static func place(_ key: ByteBuffer) -> Int64 {
         let bits = key.getInteger(at: key.readerIndex, as: UInt64.self) ?? 0
         return Int64(bitPattern: bits ^ 1 << 63)
     }
 
-    /// Adds elements one after the other at an end, each with a `mark`.
+    /// Pushes elements one by one onto the front or back, calling `mark` for each.
     package mutating func push(_ values: [ByteBuffer], isFront: Bool, mark: () -> UInt64) {
         let step = isFront ? -Self.placeStep : Self.placeStep
         var place = self.isEmpty ? -step : Self.place(self[isFront ? 0 : self.count(at: 0) - 1].key)
@@ -46,20 +47,20 @@ extension Collection {
         }
     }
 
-    // MARK: - Looking
+    // MARK: - Reading
 
-    /// What a list may have in all, as `bytes` counts, and how often it may name a segment.
+    /// The limits on the total size of a list, as measured by `bytes`, and on its number of segment references.
     package static let (listBytesMax, segmentsMax) = (2 << 30, 1 << 15)
 
-    /// Whether some of its elements lie in segments.
+    /// Whether some of the list's elements are stored in segments.
     package var isLong: Bool { self.sums.count > 0 }
-    /// How many members it has, where a segment counts for its elements.
+    /// The number of elements, including those in segments.
     package var length: Int { self.count(at: 0) - self.sums.count + self.sums.length }
 
-    /// The size of the elements that are in no segment.
+    /// The size of the elements that are not in a segment.
     package var unsealedBytes: Int { self.bytes - self.sums.headBytes }
 
-    /// In their order.
+    /// The segments, in list order.
     package var segments: [Segment] {
         var all: [Segment] = []
         if self.isLong { self.members.visit { if let segment = $0.pointee.segment { all.append(segment) } } }
@@ -72,7 +73,7 @@ extension Collection {
         return Segment(key: key, value: value).map(ListPart.segment) ?? .element(value)
     }
 
-    /// The member that has an index, and the index of its first element. It is looked for from the nearer end.
+    /// The rank of the member that contains `index`, and the index of its first element. Searches from the nearer end.
     private func locate(_ index: Int) -> (rank: Int, start: Int) {
         guard self.isLong else { return (index, index) }
         var (rank, start) = index < self.length / 2 ? (0, 0) : (self.count(at: 0), self.length)
@@ -84,7 +85,7 @@ extension Collection {
         return (rank, start)
     }
 
-    /// The members with the elements of ascending indices; a segment has only these left.
+    /// The members that contain the elements at `indices`, which must ascend. Segments are narrowed to those elements.
     package func parts(_ indices: [Range<Int>]) -> [(rank: Int, part: ListPart)] {
         var (rest, found) = (indices.filter { !$0.isEmpty }[...], [(rank: Int, part: ListPart)]())
         guard var (rank, start) = rest.first.map({ self.locate($0.lowerBound) }) else { return [] }
@@ -101,7 +102,7 @@ extension Collection {
         return found
     }
 
-    /// A new list with all elements as members; nil where a segment is missing or damaged.
+    /// A copy of the list with its segments expanded into elements, or nil if a segment is missing or damaged.
     package func expanded(from segments: [SegmentID: ByteBuffer]) -> Collection? {
         var all = Collection(.list)
         for rank in 0..<self.count(at: 0) {
@@ -113,7 +114,7 @@ extension Collection {
 
     // MARK: - Changing
 
-    /// Removes the elements of ascending indices.
+    /// Removes the elements at `indices`, which must ascend.
     package mutating func remove(_ indices: [Range<Int>]) {
         guard self.isLong else {
             for key in indices.joined().map({ self[$0].key }) { self.remove(key, at: 0) }
@@ -142,7 +143,7 @@ extension Collection {
         return true
     }
 
-    /// Adds an element that gets that index. Returns false, and changes nothing, if the `rights` do not allow it.
+    /// Inserts an element at `index`. Returns false, and changes nothing, if the `rights` do not allow it.
     package mutating func insert(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool
     {
         var (rank, start) = self.locate(index)
@@ -166,7 +167,7 @@ extension Collection {
             return false
         }
         if step < 1 {
-            // No room is left in between, so all get new places.
+            // No free position is left between the neighbors, so renumber all members.
             new = (0..<rank).map(self.part) + new + (rank..<count).map(self.part)
             (place, step) = (-Self.placeStep, Self.placeStep)
             self.removeAll()
@@ -200,14 +201,15 @@ extension Collection {
 }
 
 extension [Version] {
-    /// The segments that the lists among them name.
+    /// The segments that the lists among these versions refer to.
     package var segments: [SegmentID] {
         self.flatMap { $0.collectionKind == .list ? Collection($0)?.segments.map(\.id) ?? [] : [] }
     }
 }
 
 extension VersionMetadata {
-    /// Whether it is that of a list whose whole `value` names a segment. That is always stored as a journal, so readers of other values need not look.
+    /// Whether this metadata and the whole `value` form a list that refers to a segment. Such a list is always stored
+    /// as a journal, so readers of other values need not check.
     package func isOfLongList(_ value: ByteBuffer) -> Bool {
         !self.isEmpty && Collection.Kind(self) == .list && !self.isAppending
             && Collection(.list, value, by: nil)?.isLong ?? false

@@ -1,7 +1,7 @@
 import NIOCore
 
 extension Collection {
-    /// The write that brought a member.
+    /// The write that added a member.
     struct Origin: Comparable, Sendable {
         let time: HybridTime
         let dot: Dot
@@ -11,7 +11,7 @@ extension Collection {
 
     enum Content: Equatable, Sendable {
         case bytes(ByteBuffer)
-        /// A number, with what the write that is being made adds to it.
+        /// A number, and the increment that the write in progress adds to it.
         indirect case count(Counter, adding: Int64)
     }
 
@@ -19,11 +19,11 @@ extension Collection {
         let outline: UInt128
         let key: ByteBuffer
         var content: Content
-        /// When it ends, in milliseconds since 1970.
+        /// The member's expiry, in milliseconds since 1970.
         var end: UInt64?
-        /// Nil for the write that is being made.
+        /// Nil for a member of the write in progress.
         var origin: Origin?
-        /// What other sides have made of the same key at the same time, and earlier by date; in their order.
+        /// Concurrent values of the same key that have earlier timestamps, sorted by origin.
         var rivals: [Member]?
 
         init(key: ByteBuffer, content: Content, end: UInt64? = nil, origin: Origin? = nil) {
@@ -38,21 +38,21 @@ extension Collection {
             return other.origin.map { origin < $0 } ?? true
         }
 
-        /// The later of several values; increments that came about on several sides add up.
+        /// The visible value. The latest concurrent value wins, and concurrent increments are summed.
         var value: ByteBuffer {
             if case .bytes(let value) = self.content { return value }
             let (counter, added) = self.sum
             return ByteBuffer(string: String((counter.value ?? 0) &+ added))
         }
 
-        /// Whether it or a rival is a number.
+        /// Whether this member or one of its rivals is a number.
         var hasNumber: Bool {
             if case .count = self.content { true } else { self.rivals?.contains(where: \.hasNumber) ?? false }
         }
 
         func isLive(at now: UInt64) -> Bool { self.end.map { $0 > now } ?? true }
 
-        /// What the numbers among it and its rivals come to.
+        /// The joined counters of this member and its rivals, and the pending increment.
         var sum: (counter: Counter, adding: Int64) {
             var (counter, added) = (Counter(), Int64(0))
             if case .count(let existing, let adding) = self.content { (counter, added) = (existing, adding) }
@@ -60,7 +60,7 @@ extension Collection {
             return (counter, added)
         }
 
-        /// About how many bytes it is stored in.
+        /// The approximate encoded size.
         @inline(__always)
         var bytes: Int {
             let content = if case .bytes(let value) = self.content { value.readableBytes } else { 48 }
@@ -73,7 +73,7 @@ extension Collection {
 }
 
 extension [Collection.Member] {
-    /// Appends one that comes next in order; the last becomes its rival if that has the same key.
+    /// Appends the next member in sort order. If the last member has the same key, it becomes a rival of the new one.
     mutating func gather(_ member: consuming Collection.Member) {
         if !self.isEmpty, self[self.count - 1].outline == member.outline, self[self.count - 1].key == member.key {
             var last = self.removeLast()
@@ -86,7 +86,7 @@ extension [Collection.Member] {
 }
 
 extension ByteBuffer {
-    /// The first sixteen bytes as a number, with zeros behind fewer.
+    /// The first 16 bytes as a big-endian integer, padded with trailing zeros.
     var outline: UInt128 {
         var bits: UInt128 = 0
         self.withUnsafeReadableBytes { bytes in

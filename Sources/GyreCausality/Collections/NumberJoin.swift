@@ -3,7 +3,7 @@ import NIOCore
 
 /// Joins the fields and scores that were incremented (docs/internals/causality.md#writing).
 extension Collection {
-    /// As `join`, and each number loses what the other side has removed of it.
+    /// Like `join`, but also subtracts from each number the increments that the other side has removed.
     mutating func joinWithNumbers(_ other: Collection) {
         let local = self
         self.join(other)

@@ -1,28 +1,29 @@
-/// What lies in a `RankedTree`, in the order of a key.
+/// An element of a `RankedTree`, ordered by its key.
 protocol Keyed: Sendable {
     associatedtype Key: Sendable
     var key: Key { get }
-    /// Has the order of keys, where two differ in it. Lies in the element, so that a search follows no pointer to the bytes of a key.
+    /// A fixed-size prefix of the key. If two outlines differ, they order like their keys. It is stored inline, so that
+    /// a search need not follow a pointer to the key's bytes.
     var outline: UInt128 { get }
 }
 
-/// Elements in an order that the caller keeps, found by key or by rank. A B-tree of arrays: a change of a copy copies one path and shares the
-/// rest, so a command works on a copy of a large collection at the price of a small one.
+/// A persistent B-tree whose elements are found by key or by rank. The caller keeps the elements in order.
 ///
-/// A node is removed when it becomes empty, and nodes that become small are not joined. Pure value.
+/// Changing a copy duplicates one path and shares the rest, so a command can cheaply work on a copy of a large
+/// collection. Empty nodes are removed, but underfull nodes are not merged.
 struct RankedTree<Element: Keyed>: Sendable {
     private static var widthMax: Int { 16 }
     /// The width of the nodes of a new tree, which leaves room for insertions.
     static var initialWidth: Int { self.widthMax * 3 / 4 }
 
-    /// A leaf has elements, and any other node children, none of them empty.
+    /// A leaf has elements. An inner node has children, none of which is empty.
     private var elements: [Element] = []
     private var children: [RankedTree] = []
     private var firstKey: Element.Key?
     private var firstOutline: UInt128 = 0
     private(set) var count = 0
 
-    /// Takes elements that are in order.
+    /// Builds a tree from sorted elements.
     init(_ sorted: [Element] = []) {
         guard sorted.count > Self.widthMax else {
             (self.elements, self.count) = (sorted, sorted.count)
@@ -60,14 +61,15 @@ struct RankedTree<Element: Keyed>: Sendable {
         return stride(from: 0, to: all.count, by: width).map { Array(all[$0..<min(all.count, $0 + width)]) }
     }
 
-    /// How many elements at the front `isBefore` holds for; it holds for none behind them. With an `outline` it is asked only of those that have
-    /// the same.
+    /// The number of leading elements that satisfy `isBefore`. No later element may satisfy it. If `outline` is given,
+    /// `isBefore` is called only for elements with that outline.
     func rank(near outline: UInt128? = nil, _ isBefore: (Element.Key) -> Bool) -> Int {
         withUnsafePointer(to: self) { Self.rank(in: $0, near: outline, isBefore) }
     }
 
-    // Searches go by pointers, since a copy of a node would touch the memory of its first key. They count outlines instead of halving: the
-    // processor then fetches all of a node at once, where each step of halving would wait for memory by itself.
+    // The search uses pointers, because copying a node would touch the memory of its first key. It scans the outlines
+    // linearly, which lets the processor fetch a whole node at once. A binary search would wait for memory at each
+    // step.
     private static func rank(
         in node: UnsafePointer<RankedTree>, near outline: UInt128?, _ isBefore: (Element.Key) -> Bool
     ) -> Int {
@@ -86,7 +88,7 @@ struct RankedTree<Element: Keyed>: Sendable {
         }
     }
 
-    /// The places that `outline` does not tell apart.
+    /// The indexes in `range` whose outline equals `outline`, or the whole range if `outline` is nil.
     @inline(__always)
     private static func ties(with outline: UInt128?, in range: Range<Int>, _ at: (Int) -> UInt128) -> Range<Int> {
         guard let outline else { return range }
@@ -107,7 +109,7 @@ struct RankedTree<Element: Keyed>: Sendable {
         }
     }
 
-    /// Shows those of some ranks in order, until `body` answers false; then this does too.
+    /// Calls `body` for the elements at `ranks`, in order. Stops and returns false if `body` returns false.
     @discardableResult
     func forEach(_ ranks: Range<Int>, _ body: (Element) -> Bool) -> Bool {
         if self.children.isEmpty { return self.elements[ranks.clamped(to: self.elements.indices)].allSatisfy(body) }
@@ -124,7 +126,7 @@ struct RankedTree<Element: Keyed>: Sendable {
         return true
     }
 
-    /// Shows all in order, where they lie: a copy of each would count its references up and down.
+    /// Calls `body` with a pointer to each element, in order. This avoids the reference counting of copies.
     func visit(_ body: (UnsafePointer<Element>) -> Void) {
         self.elements.withUnsafeBufferPointer { elements in
             guard let base = elements.baseAddress else { return }
@@ -172,7 +174,7 @@ struct RankedTree<Element: Keyed>: Sendable {
         return keys
     }
 
-    /// Puts an element in the place of one with the same key.
+    /// Replaces the element at `rank`. The new element must have the same key.
     mutating func replace(at rank: Int, with element: Element) {
         // The bytes of the old key may be the last reference to an entry that its journal has dropped.
         if rank == 0 { self.firstKey = element.key }
@@ -223,7 +225,7 @@ struct RankedTree<Element: Keyed>: Sendable {
         if rank == 0 { self.noteFirst() }
     }
 
-    /// The child that has a rank, and the rank there; the last one for the end.
+    /// The child that contains `rank`, and the rank within that child. The rank past the end maps to the last child.
     private static func child(of children: [RankedTree], at rank: Int) -> (index: Int, rank: Int) {
         children.withUnsafeBufferPointer { self.child(of: $0, at: rank) }
     }
@@ -239,7 +241,7 @@ struct RankedTree<Element: Keyed>: Sendable {
 }
 
 extension Range<Int> {
-    /// Where `isPast` begins to hold, which it does from there to the end.
+    /// The first index that satisfies `isPast`, by binary search. All later indexes must satisfy it too.
     @inline(__always)
     func firstPlace(where isPast: (Int) -> Bool) -> Int {
         var (low, high) = (self.lowerBound, self.upperBound)

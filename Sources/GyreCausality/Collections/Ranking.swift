@@ -1,22 +1,21 @@
 import GyreBase
 package import NIOCore
 
-/// A member of a sorted set with its score; in the order of scores, and of bytes where those are equal.
+/// A member of a sorted set with its score. Members are ordered by score, and then bytewise.
 package struct Scored: Comparable, Keyed {
     let outline: UInt128
     package let member: ByteBuffer
     package let score: Double
 
-    /// Joins the two.
     package init(member: ByteBuffer, score: Double) {
-        // The bits of a positive number have its order, those of a negative one the opposite; the two zeros are equal.
+        // Map the score to bits that sort numerically. Negative numbers are inverted, and both zeros become equal.
         let bits = score < 0 ? ~score.bitPattern : score.bitPattern | 1 << 63
         (self.outline, self.member, self.score) = (UInt128(bits) << 64 | member.outline >> 64, member, score)
     }
 
     init(_ member: Collection.Member) { self.init(member: member.key, score: Double(text: member.value) ?? 0) }
 
-    /// With 53 bits of its hash for a score, which a double holds exactly, as the numbers of Lua and JavaScript do.
+    /// Uses 53 bits of the member's hash as its score. A double, and thus Lua and JavaScript, represents these exactly.
     init(hashing member: Collection.Member) {
         self.init(member: member.key, score: Double(StableHash.xxh3(member.key) >> 11))
     }
@@ -36,18 +35,17 @@ package struct Ranking: Sendable {
         var all: [Scored] = []
         all.reserveCapacity(members.count)
         members.visit { all.append(byHash ? Scored(hashing: $0.pointee) : Scored($0.pointee)) }
-        // Members are in the order of their bytes already, so numbers alone are compared and moved.
+        // The members are already in bytewise order, so only scores and indexes need to be sorted.
         let order = all.indices.map { (score: all[$0].score, place: $0) }.sorted { $0 < $1 }
         self.tree = RankedTree(leaves: RankedTree<Scored>.runs(order).map { run in run.map { all[$0.place] } })
     }
 
-    /// How many there are.
     package var count: Int { self.tree.count }
 
-    /// Those of some ranks.
+    /// The members at these ranks.
     package subscript(ranks: Range<Int>) -> [Scored] { self.tree[ranks] }
 
-    /// How many at the front `isBefore` holds for.
+    /// The number of leading members that satisfy `isBefore`.
     package func rank(_ isBefore: (Scored) -> Bool) -> Int { self.tree.rank(isBefore) }
 
     mutating func replace(_ old: Scored?, with new: Scored?) {
@@ -57,7 +55,7 @@ package struct Ranking: Sendable {
 }
 
 extension Double {
-    /// The number that a text is; nil for what is none.
+    /// Parses a number. Returns nil for invalid text and for NaN.
     package init?(text: ByteBuffer) {
         if let whole = Counter.number(text) {
             self.init(whole)
@@ -69,7 +67,7 @@ extension Double {
         self = value
     }
 
-    /// The fewest digits that mean the same, as a score is stored and shown.
+    /// The shortest text that parses to the same value. Scores are stored and returned in this form.
     package var text: String {
         if let whole = Int64(exactly: self), whole.magnitude < 100_000_000_000_000_000 { return String(whole) }
         return self.isInfinite ? (self < 0 ? "-inf" : "inf") : "\(self)"

@@ -1,9 +1,10 @@
 package import GyreBase
 package import NIOCore
 
-/// What a region lacks of another region's journal (docs/internals/regions.md#replaying-journals).
+/// The part of another region's journal that a region is missing (docs/internals/regions.md#replaying-journals).
 package enum MissingEntries: Equatable, Sendable {
-    /// These entries, which end the journal and may be none. Replaying them has the same result as joining the whole.
+    /// The last entries of the journal, possibly none. Replaying them has the same result as joining the whole
+    /// collection.
     case entries(ByteBuffer)
     /// An entry depends on a write that the region has not received and that is not in an entry before it.
     case earlierWrites
@@ -12,9 +13,9 @@ package enum MissingEntries: Equatable, Sendable {
 }
 
 extension Version {
-    /// Whether it is a journal, or the tail of one, that another region can merge into a journal of its own.
+    /// Whether this is a journal, or the tail of one, that another region can merge into its own journal.
     ///
-    /// A list cannot be, because its writes may have to seal segments.
+    /// A list is not replayable, because its writes may have to seal segments.
     package var isReplayable: Bool {
         guard let kind = self.collectionKind, kind != .list, self.journal != nil else { return false }
         guard Lifetime(self.metadata) != nil, !self.isEnded, !self.isLargeJournal else { return false }
@@ -30,7 +31,7 @@ extension Version {
     /// When a client last added to its collection. A replay does not change that time.
     package var lastAddition: WallTime { Lifetime(self).date.wall }
 
-    /// What a replica with this context lacks of the journal.
+    /// The entries of the journal that a replica with this context is missing.
     package func entries(missingIn context: VersionVector) -> MissingEntries {
         var known = context
         var reader = ByteReader(self.value)
@@ -59,7 +60,7 @@ package struct MergedHead: Sendable {
     private let lifetime: Lifetime
     private let tally: Counter
 
-    /// Returns nil unless the members of both versions count at that time, and have the same type.
+    /// Returns nil unless both versions are live at `now` and have the same type.
     package init?(_ local: Version, _ remote: Version, remoteContext: VersionVector, at now: WallTime) {
         guard Lifetime(local.metadata) != nil, local.collectionKind == remote.collectionKind else { return nil }
         let heads = Heads(remoteContext.covers(local.dot) ? [remote] : [local, remote], at: now)
@@ -69,7 +70,7 @@ package struct MergedHead: Sendable {
         self.tally = heads.counter
     }
 
-    /// The metadata of a put that stores them. `Heads.prepare` reads these fields.
+    /// Adds the timestamps and the tally to the metadata of a put. `Heads.prepare` reads these fields.
     package func added(to metadata: VersionMetadata) -> VersionMetadata {
         var controls: [(ControlField, ByteBuffer)] = [(.lifetime, self.lifetime.encoded)]
         if !self.tally.isEmpty { controls.append((.tally, self.tally.encoded)) }

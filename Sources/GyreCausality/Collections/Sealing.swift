@@ -1,16 +1,16 @@
 package import NIOCore
 
-/// When the elements in a list's own record move into segments. Pure value.
+/// Decides when a list is *sealed*, which moves elements from the list's own record into segments.
 package struct SealingRule: Sendable {
-    /// From so many bytes on a list is long. Below it, programs that know no segments can read it whole.
+    /// A list above this size becomes *long*. Programs without segment support can read shorter lists in full.
     package var longBytes = Collection.bytesMax
-    /// Then it is sealed whenever so many have come; a segment has up to twice as many.
+    /// A long list is sealed whenever it has this many unsealed bytes. A segment has up to twice as many.
     package var segmentBytes = 1 << 20
 
     /// From this size on, the elements that any region adds to a list belong to the region that seals it.
     var claimedBytes: Int { self.longBytes / 16 }
 
-    /// That of a server.
+    /// Creates the rule that a server uses.
     package init() {}
 
     /// Whether a collection is to be sealed before it is written.
@@ -31,7 +31,7 @@ package struct Sealing: Sendable {
     private var place = 0
     private var sealed: [Collection.Member] = []
 
-    /// One that has not begun. It seals the elements at the ascending `ranks`, or all of them.
+    /// Prepares to seal the elements at the ascending `ranks`, or all elements if `ranks` is nil.
     package init(_ list: Collection, ranks: [Range<Int>]? = nil, by rule: SealingRule = SealingRule()) {
         self.list = list
         self.members = list.members
@@ -39,7 +39,7 @@ package struct Sealing: Sendable {
         self.ranks = ArraySlice(ranks ?? [0..<list.count(at: 0)])
     }
 
-    /// The value of the next segment, which gets that name; nil at the end.
+    /// Seals the next segment under `id` and returns its encoded elements, or nil if nothing is left to seal.
     package mutating func next(as id: SegmentID) -> ByteBuffer? {
         while self.place < self.members.count {
             self.ranks = self.ranks.drop { [place = self.place] in $0.upperBound <= place }
@@ -63,9 +63,9 @@ package struct Sealing: Sendable {
         return Segment.encoded(elements)
     }
 
-    /// The list once `next` has ended.
+    /// The resulting list. Valid once `next` has returned nil.
     package var head: Collection {
-        // Keys of a client's own making may lose their order when they are cut to 16 bytes.
+        // Sort again, because keys chosen by a client may change order when they are truncated to 16 bytes.
         Collection(.list, members: self.sealed.sorted { $0.precedes($1) }, seen: self.list.seen, dots: self.list.dots)
     }
 }

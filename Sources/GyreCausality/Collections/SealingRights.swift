@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// What a node knows of the regions that write lists. Pure value.
+/// A node's view of the regions that write lists.
 package struct SealingTable: Sendable {
     /// One of the linked regions.
     package struct Region: Sendable {
@@ -46,7 +46,7 @@ package struct SealingTable: Sendable {
 /// A seal, a split and a renumbering each replace members. If two regions replaced the same member, the merge would keep
 /// both results. Each member therefore belongs to one region, and every region can tell which from the member alone.
 package struct SealingRights: Sendable {
-    /// So many members are examined to find the region that seals a list.
+    /// The number of members that are sampled to find the region that seals a list.
     private static let samples = 16
 
     fileprivate let table: SealingTable
@@ -106,7 +106,7 @@ package struct SealingRights: Sendable {
         self.table.regions[self.home == nil ? self.sealer(of: list, rule: rule) : self.table.localIndex].tag
     }
 
-    /// Whether so many bytes fit into the head of a list, or the local region can make room by sealing.
+    /// Whether `bytes` more bytes fit into the head of a list, or the local region can make room by sealing.
     package func canAdd(bytes: Int, to list: Collection, rule: SealingRule) -> Bool {
         self.isUnrestricted || list.bytes + bytes <= rule.longBytes
             || self.selection(in: list, rule: rule) != nil
@@ -122,7 +122,7 @@ package struct SealingRights: Sendable {
         return 2 * selection.sealedBytes >= rule.segmentBytes ? selection.ranks : []
     }
 
-    /// What a seal would take; nil if the local region must not seal the list, or would leave too much in its head.
+    /// The elements to seal, or nil if the local region must not seal the list or would leave too much in its head.
     private func selection(in list: Collection, rule: SealingRule) -> Selection? {
         let members = list.members
         if self.isExclusive { return Selection(ranks: [0..<members.count], sealedBytes: list.unsealedBytes) }
@@ -203,7 +203,7 @@ private struct Run {
     var bordersOnOtherRegion = false
 }
 
-/// The elements that a seal takes, and the size of those that it has to leave.
+/// The elements to seal, and the size of those that must stay in the head.
 private struct Selection {
     var ranks: [Range<Int>] = []
     var sealedBytes = 0

@@ -1,19 +1,18 @@
 package import GyreBase
 package import NIOCore
 
-/// Names an object with elements of a long list (docs/internals/collections.md#long-lists). Pure value.
+/// Identifies a *segment*, an object that stores elements of a long list (docs/internals/collections.md#long-lists).
 package struct SegmentID: Hashable, Sendable {
-    /// Where all segments and their registries are.
+    /// The bucket that contains all segments and their registries.
     package static let bucket = ByteBuffer(string: "gyre:list-segments")
 
-    /// The token of the key that has sealed it.
+    /// The token of the list key that sealed the segment.
     package let family: UInt64
     let number: UInt64
 
-    /// Joins the two.
     package init(family: UInt64, number: UInt64) { (self.family, self.number) = (family, number) }
 
-    /// Nil for any other key of the bucket.
+    /// Parses the key of a segment. Returns nil for any other key in the bucket.
     package init?(key: ByteBuffer) {
         let numbers = String(buffer: key).split(separator: "/").compactMap { UInt64($0, radix: 16) }
         guard numbers.count == 2 else { return nil }
@@ -21,10 +20,10 @@ package struct SegmentID: Hashable, Sendable {
         guard self.name.key == key else { return nil }
     }
 
-    /// Its object.
+    /// The name of the object that stores the segment.
     package var name: ObjectName { Self.name("\(hexadecimal(self.family))/\(hexadecimal(self.number))") }
 
-    /// The hash of the keys that may name segments of a family.
+    /// The name of a family's *registry*, a Redis hash of the list keys that may refer to the family's segments.
     package static func registry(of family: UInt64) -> ObjectName { self.name(hexadecimal(family)) }
 
     private static func name(_ key: String) -> ObjectName {
@@ -35,24 +34,24 @@ package struct SegmentID: Hashable, Sendable {
     }
 }
 
-/// A member of a list that stands for elements in a segment. Pure value.
+/// A list member that refers to elements in a segment.
 package struct Segment: Sendable {
-    /// The key of an element has the first half only.
+    /// The length of a segment reference's key. The key of an element is half as long.
     static let keyBytes = 32
-    /// A segment has no more elements, and no longer one.
+    /// The maximum number of elements in a segment, and the maximum size of one element.
     package static let (countMax, elementBytesMax) = (1 << 14, 16 << 20)
 
     package let id: SegmentID
-    /// How many elements the object has, and their bytes as a collection counts them.
+    /// The number of elements in the segment object, and their size as measured by `Collection.bytes`.
     package let (count, bytes): (Int, Int)
-    /// Those of them that are in the list.
+    /// The indexes of the elements that are still in the list.
     var left: RangeSet<Int>
 
     init(_ id: SegmentID, count: Int, bytes: Int) {
         (self.id, self.count, self.bytes, self.left) = (id, count, bytes, RangeSet(0..<count))
     }
 
-    /// Nil for an element.
+    /// Decodes a list member. Returns nil if it is a plain element.
     init?(key: ByteBuffer, value: @autoclosure () -> ByteBuffer) {
         guard key.readableBytes == Self.keyBytes else { return nil }
         var reader = ByteReader(value())
@@ -71,7 +70,7 @@ package struct Segment: Sendable {
         (self.id, self.count, self.bytes, self.left) = (SegmentID(family: family, number: number), count, bytes, left)
     }
 
-    /// The key of its member at the place of that key.
+    /// The member key for this segment, at the same list position as the key `place`.
     func key(at place: ByteBuffer) -> ByteBuffer {
         var key = ByteBuffer(bytes: place.readableBytesView.prefix(16))
         key.writeRepeatingByte(0, count: 16 - key.readableBytes)
@@ -79,7 +78,7 @@ package struct Segment: Sendable {
         return key
     }
 
-    /// The value of its member.
+    /// The member value: the count, the size, and the ranges of remaining elements.
     var value: ByteBuffer {
         var writer = ByteWriter(capacity: 32)
         var end = 0
@@ -93,10 +92,10 @@ package struct Segment: Sendable {
         return writer.finish()
     }
 
-    /// How many are left.
+    /// The number of remaining elements.
     package var length: Int { self.left.ranges.reduce(0) { $0 + $1.count } }
 
-    /// With only some of those that are left, by their ascending places among them.
+    /// A copy that keeps only some of the remaining elements. `places` are ascending indexes among the remaining ones.
     func narrowed(to places: [Range<Int>]) -> Segment {
         var (part, places, start) = (self, places[...], 0)
         part.left = RangeSet()
@@ -110,7 +109,7 @@ package struct Segment: Sendable {
         return part
     }
 
-    /// Those that are left, out of the object's `segmentBytes`; nil where that is something else.
+    /// Extracts the remaining elements from the object's `segmentBytes`. Returns nil if these are malformed.
     package func elements(in value: ByteBuffer) -> [ByteBuffer]? {
         func number(_ place: Int) -> Int? {
             value.getInteger(at: value.readerIndex + 4 * place, as: UInt32.self).map(Int.init)
@@ -140,13 +139,13 @@ package struct Segment: Sendable {
     }
 }
 
-/// What the segments of a list come to. Pure value.
+/// Totals over the segment references of a list.
 package struct SegmentSums: Sendable {
-    /// How many members they are, and how many of these the write that is being made adds.
+    /// The number of segment references, and how many of them the write in progress adds.
     package private(set) var (count, new) = (0, 0)
-    /// The elements that are left, and about their bytes.
+    /// The number of remaining elements in the segments, and their approximate size.
     package private(set) var (length, bytes) = (0, 0)
-    /// What their members take of the head.
+    /// The bytes that the segment references occupy in the list's head.
     private(set) var headBytes = 0
 
     mutating func add(_ member: Collection.Member?, times factor: Int = 1) {
@@ -159,23 +158,24 @@ package struct SegmentSums: Sendable {
     }
 }
 
-/// A segment's object is a hash of one field. So it is stored as a journal, whose bytes no listing reads.
+/// A segment is stored as a hash with one field. This makes it a journal, whose bytes are not read by listings.
 extension Collection {
-    /// The object of a segment.
+    /// Creates the collection that stores a segment.
     package init(segmentBytes: ByteBuffer) {
         self.init(.hash)
         self.put(ByteBuffer(), segmentBytes)
     }
 
-    /// Nil for any other collection.
+    /// The encoded elements, or nil if this collection is not a segment.
     package var segmentBytes: ByteBuffer? { self.value(of: ByteBuffer(), at: 0) }
 }
 
 extension Collection.Member {
-    /// Of a member of a list.
+    /// The segment that this list member refers to, if any.
     var segment: Segment? { Segment(key: self.key, value: self.value) }
 
-    /// The same segment with fewer elements, or nil without any. It keeps its origin, so that it does not outlive a removal on another side.
+    /// This segment reference restricted to the elements in `left`, or nil if none remain. It keeps its origin, so that
+    /// a concurrent removal still removes it.
     func keeping(_ left: RangeSet<Int>) -> Self? {
         guard var segment = self.segment else { return self }
         segment.left.formIntersection(left)
@@ -184,7 +184,8 @@ extension Collection.Member {
 }
 
 extension ArraySlice<Range<Int>> {
-    /// What ascending ranges have of a window, counted from its start. Those that end in it are dropped.
+    /// The parts of these ascending ranges that overlap `window`, relative to its start. Ranges that end within the
+    /// window are removed from the slice.
     mutating func take(within window: Range<Int>) -> [Range<Int>] {
         var found: [Range<Int>] = []
         while let range = self.first, range.lowerBound < window.upperBound {

@@ -1,9 +1,11 @@
 package import GyreBase
 package import NIOCore
 
-/// A write is made in two steps: from what was read, and then on its coordinator's disk from its dot.
+/// A write is built in two steps. `prepare` uses the heads that were read. `Siblings.stored` then completes the write
+/// at the coordinator's storage, where its dot is known.
 extension Heads {
-    /// Gives a put that supersedes these heads all that it has to carry on. It is dated `date`, and a key that it creates is born at `birth`.
+    /// Adds to a put everything that it must carry forward from the heads that it supersedes. `date` is the put's write
+    /// time. `birth` is the creation time if the put creates the key.
     package func prepare(
         _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, context: VersionVector, date: HybridTime,
         birth: HybridTime, isRestore: Bool = false
@@ -17,7 +19,7 @@ extension Heads {
             self.exists && self.kind == kind && !isEnd && !isRestore && !intent.has(.replaces)
             && (kind != nil || addition != nil || intent.has(.keepsValue))
         let isSet = !continues && !isEnd && kind == nil && addition == nil
-        // Whoever ends a journal that it has read brings its numbers along.
+        // A writer that continues or deletes a collection that it has read already includes the hidden numbers.
         let hasThem = told != nil && (continues || isEnd && kind != nil)
         // A large collection keeps no hidden numbers.
         let trim = metadata.control(.trim)
@@ -78,7 +80,7 @@ extension Heads {
         self.all.contains { $0.kind != nil || $0.version.metadata.control(.seen) != nil }
     }
 
-    /// Hides the numbers that a whole collection or an end mark removes, and finds out what its writer has not said.
+    /// Hides the numbers that a whole collection or a delete marker removes, and derives the missing flags of `intent`.
     private func carryNumbers(
         _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, _ intent: inout Intent, inherits: Bool
     ) {
@@ -97,7 +99,8 @@ extension Heads {
         if writtenKind == nil { metadata = Counter.ending(kind) }
     }
 
-    /// The put that joins these heads into one version without hidden numbers, and changes nothing that is shown; nil where they cannot be read.
+    /// A put that joins these heads into one version without hidden numbers, leaving the visible value unchanged. Nil
+    /// if the heads cannot be decoded.
     package var settlement: (metadata: VersionMetadata, value: ByteBuffer)? {
         let shown = self.shown()
         var intent = Intent(expiry: shown?.expiry?.milliseconds)
@@ -114,8 +117,8 @@ extension Heads {
 }
 
 extension Siblings {
-    /// The version that a put is stored as beside these siblings. One that was not prepared has read what it supersedes here. Nil for a
-    /// delete that has nothing to remove.
+    /// The version to store for a put next to these siblings. A put that is not prepared yet is prepared here, from the
+    /// local versions that it supersedes. Returns nil for a delete that has nothing to remove.
     package func stored(_ put: Version, seen: Seen, at now: WallTime, isDated: Bool) -> Version? {
         if put.metadata.isEmpty, self.versions.isEmpty, !isDated { return put }
         var (metadata, value, time, intent) = (put.metadata, put.value, put.time, put.metadata.intent)
@@ -126,14 +129,15 @@ extension Siblings {
             if metadata.isEnding {
                 let isKnown = self.context.descends(from: context)
                 if isKnown, covered.allSatisfy(\.isEnded) { return nil }
-                // What this owner has missed may be a collection.
+                // This owner has missed a write, which may have been a collection.
                 if !isKnown { metadata = metadata.replacing([.seen], by: [(.seen, ByteBuffer())]) }
             }
             let heads = covered.count == self.versions.count ? all : Heads(covered, at: now)
             if !isDated { time = max(time, all.latest?.next ?? .zero) }
             var date = time
-            // A restored version keeps its time for people. By that date, an end mark that one owner has not dropped yet would end it. But it
-            // stays behind what a client has written beside the restore.
+            // A restored version keeps its original time for display, but merges with a current one. Otherwise a delete
+            // marker that some owner still stores would hide it. The exception is a newer concurrent client write,
+            // which must win over the restore.
             if isDated, !self.versions.contains(where: { !seen.covers($0.dot) && !$0.isEnded && $0.time > time }) {
                 date = HybridTime(afterReading: all.latest, at: now)
             }
@@ -143,7 +147,7 @@ extension Siblings {
         let others = self.versions.filter { !seen.covers($0.dot) }
         if let change = metadata.increment {
             var counter = metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
-            // A coordinator has one sum, also where two of its writes have not seen each other.
+            // A coordinator has a single total, even if two of its writes are concurrent.
             for other in others { counter.join(Counter(other).parts(newerThan: counter, of: put.dot.node)) }
             counter.addAnew(change, by: put.dot)
             if intent?.has(.hyperLogLog) != true, let sum = counter.value, sum != Counter.number(value) {
@@ -156,7 +160,7 @@ extension Siblings {
         if metadata.isEnding {
             return Version(dot: put.dot, time: time, expiry: .ended, metadata: metadata, value: value)
         }
-        // Readers that know no hidden numbers know no journals either, and are given neither.
+        // Store hidden numbers in a journal. Readers that support neither then receive the value without both.
         if intent?.has(.hasHidden) == true, metadata.appendsTo == nil { metadata = metadata.appending(to: .start) }
         let expiry =
             intent?.expiry.map { WallTime(milliseconds: $0) } ?? (intent?.has(.settles) == true ? nil : put.expiry)

@@ -1,17 +1,17 @@
 package import GyreBase
 import NIOCore
 
-/// The siblings of a key in a bucket with `conflicts=lww`, read at one time by the rules of
-/// docs/internals/causality.md#merging. Gets, listings, writes, flushes and restores all read through it. Pure value.
+/// The siblings of a key in a bucket with `conflicts=lww`, evaluated at a given time by the merge rules
+/// (docs/internals/causality.md#merging). Gets, listings, writes, flushes and restores all use this type.
 package struct Heads {
     struct Head {
         let version: Version
         let kind: Collection.Kind?
         let lifetime: Lifetime
-        /// Its own expiry in milliseconds; the greatest number for none.
+        /// The version's own expiry in milliseconds, or `UInt64.max` if it has none.
         let end: UInt64
         let counter: Counter
-        /// Whether it is not over.
+        /// False if the head is deleted, outdated or expired.
         var isLive: Bool
 
         init(_ version: Version) {
@@ -20,7 +20,7 @@ package struct Heads {
             self.counter =
                 self.kind == nil
                 ? Counter(version) : version.metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
-            // Before format 11, only its expiry told the end of a collection.
+            // Before format 11, a deleted collection was recognizable only by its expiry.
             let isOldEnd =
                 self.kind != nil && self.end == Counter.endDate(version.time).milliseconds
                 && version.metadata.control(.lifetime) == nil
@@ -41,15 +41,15 @@ package struct Heads {
     }
 
     private(set) var all: [Head]
-    /// The join of all tallies, those that are over emptied first.
+    /// The join of all tallies. The tallies of dead heads are emptied first.
     private(set) var counter = Counter()
-    /// The type that stands.
+    /// The winning collection type, or nil for a string.
     private(set) var kind: Collection.Kind?
-    /// The dates and the expiry of the living heads together; nil where nothing is shown.
+    /// The combined timestamps of the live heads, or nil if the key does not exist. `end` is their combined expiry.
     private(set) var lifetime: Lifetime?
     private(set) var end = UInt64.max
 
-    /// Reads versions, with or without their values.
+    /// Evaluates `versions`, whose values may be omitted.
     package init(_ versions: [Version], at now: WallTime) {
         self.all = (versions.count > 1 ? Self.withoutDeleted(versions) : versions).map(Head.init)
         if self.all.count > 1 { self.endOutdated() }
@@ -98,7 +98,8 @@ package struct Heads {
         return remaining
     }
 
-    /// Rules 2 and 3.
+    /// Applies merge rules 2 and 3: marks heads as dead if they precede the latest `SET` or differ in type from the
+    /// latest head.
     private mutating func endOutdated() {
         if let set = self.all.compactMap(\.counter.base).max(by: { $1.isLater(than: $0) }) {
             for index in self.all.indices where self.all[index].isEnded(by: set) { self.all[index].isLive = false }
@@ -107,19 +108,19 @@ package struct Heads {
             ($0.lifetime.date, $0.version.dot) < ($1.lifetime.date, $1.version.dot)
         }
         for index in self.all.indices where self.all[index].kind != latest?.kind { self.all[index].isLive = false }
-        // A counter and a HyperLogLog are two types, though either may have begun as the string of a `SET`.
+        // Counters and HyperLogLogs are different types, although both can start as the string of a `SET`.
         for (index, head) in self.all.enumerated()
         where head.lifetime.isHyperLogLog != latest?.lifetime.isHyperLogLog && head.counter.hasIncrements {
             self.all[index].isLive = false
         }
     }
 
-    /// Whether what is shown is a HyperLogLog that was added to.
+    /// Whether the visible value is a HyperLogLog to which elements were added.
     var isHyperLogLog: Bool {
         self.all.contains { $0.lifetime.isHyperLogLog && $0.isLive && $0.counter.counts(in: self.counter) }
     }
 
-    /// The join of the heads that have something which no delete had seen; nil where they came without their values.
+    /// The join of the HyperLogLogs that have an addition which no delete had seen. Nil if the values were omitted.
     private var hyperLogLog: HyperLogLog? {
         var joined: HyperLogLog?
         for head in self.all where head.isLive && head.counter.counts(in: self.counter) {
@@ -129,7 +130,7 @@ package struct Heads {
         return joined
     }
 
-    /// A version that has the value and the metadata of the `SET` that counts.
+    /// A version that contains the value and metadata of the winning `SET`.
     var carrier: Version? {
         self.counter.livingBase.flatMap { base in
             self.all.first {
@@ -138,19 +139,19 @@ package struct Heads {
         }
     }
 
-    /// Whether the key is shown. A collection with siblings may still turn out to have no member.
+    /// Whether the key exists. A collection with siblings may still turn out to be empty when it is joined.
     package var exists: Bool { self.lifetime != nil }
 
-    /// Whether it is one string that was never added to.
+    /// Whether the key is a single string that was never incremented.
     package var isPlain: Bool { self.all.count == 1 && self.kind == nil && !self.counter.hasIncrements }
 
-    /// What a write has to be dated after.
+    /// The latest timestamp in any head. A new write must be later.
     package var latest: HybridTime? {
         self.all.lazy.map { max($0.version.time, $0.lifetime.date, $0.lifetime.given, $0.counter.base?.time ?? .zero) }
             .max()
     }
 
-    /// Whether the key has been there since before that moment.
+    /// Whether the key has existed since before `moment`.
     package func predates(_ moment: Moment) -> Bool {
         guard let lifetime = self.lifetime else { return false }
         return self.all.contains { $0.isLive && moment.isAfter($0.version) }
@@ -163,11 +164,11 @@ package struct Heads {
             let latest = self.all.filter(\.isLive).map(\.version).max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
         else { return nil }
         guard self.all.count > 1 else { return latest }
-        // A journal that cannot be read is shown as it is, and its reader finds it corrupt.
+        // Return an undecodable journal unchanged, so that the reader reports it as corrupt.
         guard let source = (self.carrier ?? latest).withoutStringJournal else { return self.carrier ?? latest }
         var (metadata, value) = (source.metadata.with([]), source.value)
         if let kind = self.kind {
-            // Its reader finds it corrupt, and writes nothing over the siblings.
+            // An empty value makes the reader report corruption instead of overwriting the siblings.
             guard let members = self.collection(kind) else {
                 return latest.with(metadata: metadata, value: ByteBuffer())
             }
@@ -186,7 +187,7 @@ package struct Heads {
             metadata: metadata, value: value)
     }
 
-    /// The join of all heads as collections of that kind; nil where a living one cannot be read.
+    /// The join of all heads as collections of this kind, or nil if a live head cannot be decoded.
     func collection(_ kind: Collection.Kind) -> Collection? {
         var joined: Collection?
         for head in self.all {
@@ -211,7 +212,7 @@ package struct Heads {
 }
 
 extension Siblings {
-    /// What their heads show, under the context of all.
+    /// The single visible version, if any, with the context of all siblings.
     package func merged(at now: WallTime, hiddenNumbers: Bool = false) -> Siblings {
         Siblings(
             context: self.context,

@@ -12,15 +12,15 @@ package struct HyperLogLog: Sendable {
     private static let magic: UInt32 = 0x4859_4C4C
     private static let (indexBits, registers) = (14, 1 << 14)
     private static let (headerBytes, denseBytes) = (16, 12_288)
-    /// The sparse encoding is left at this length, as in Redis by default, and cannot hold a higher rank.
+    /// The sparse encoding becomes dense above this length (the Redis default), or above this rank.
     private static let (sparseBytesMax, sparseRankMax) = (3_000, 32 as UInt8)
 
-    /// The registers above zero in their order, while `dense` is empty.
+    /// The nonzero registers, sorted by index. Used while `dense` is empty.
     private var sparse: [Register] = []
-    /// Six bits for each register, the lowest first, and a spare byte so that each can be read as two.
+    /// Six bits per register, least significant first. A spare byte at the end lets every register be read as two
+    /// bytes.
     private var dense: [UInt8] = []
 
-    /// One without elements.
     package init() {}
 
     /// Reads either encoding. The count that Redis caches in the header is ignored.
@@ -88,11 +88,11 @@ package struct HyperLogLog: Sendable {
         return self.raise((Int(hash % UInt64(Self.registers)), UInt8(zeros + 1)))
     }
 
-    /// Adds the elements of another one.
+    /// Merges the elements of `other` into this HyperLogLog.
     package mutating func join(_ other: HyperLogLog) {
         guard !other.dense.isEmpty else { return other.visit { _ = self.raise($0) } }
         self.makeDense()
-        // One command may join thousands, so the four registers in each three bytes are taken together.
+        // One command may join thousands of values, so process four registers (three bytes) at a time.
         self.dense.withUnsafeMutableBufferPointer { target in
             other.dense.withUnsafeBufferPointer { theirs in
                 for at in stride(from: 0, to: Self.denseBytes, by: 3) {
@@ -108,7 +108,7 @@ package struct HyperLogLog: Sendable {
         }
     }
 
-    /// Shows the registers above zero.
+    /// Calls `body` for each nonzero register.
     private func visit(_ body: (Register) -> Void) {
         guard !self.dense.isEmpty else { return self.sparse.forEach(body) }
         for index in 0..<Self.registers {
@@ -154,7 +154,7 @@ package struct HyperLogLog: Sendable {
         self.sparse = []
     }
 
-    /// Austin Appleby's hash with the seed of Redis, so that an imported string knows its elements again.
+    /// Austin Appleby's MurmurHash64A with the Redis seed, so that an imported HyperLogLog recognizes its elements.
     private static func murmur64A(_ bytes: ByteBuffer) -> UInt64 {
         let factor: UInt64 = 0xC6A4_A793_5BD1_E995
         func folded(_ word: UInt64) -> UInt64 { word ^ word >> 47 }
@@ -171,7 +171,7 @@ package struct HyperLogLog: Sendable {
 
     // MARK: - Counting
 
-    /// By Otmar Ertl's improved estimator, which Redis uses too.
+    /// The estimated number of elements. Like Redis, this uses Otmar Ertl's improved estimator.
     package var count: Int64 {
         var shares = [Double](repeating: 0, count: 64)
         let (all, highest) = (Double(Self.registers), 65 - Self.indexBits)

@@ -1,47 +1,47 @@
 import GyreBase
 import NIOCore
 
-/// What a put does to the key that its writer has read, which its value alone does not say. It is never stored. Pure value.
+/// Describes how a put relates to the value that its writer read, which the new value alone does not show. It is never
+/// stored.
 package struct Intent: Equatable, Sendable {
     /// On the wire; never renumber.
     package enum Flag: UInt16, Sendable {
-        /// Nothing of what was read goes on.
+        /// The put replaces the value that was read, and carries none of it forward.
         case replaces = 1
-        /// It puts a member.
+        /// The put adds or sets a member.
         case adds = 2
-        /// It is an `EXPIRE` or a `PERSIST`.
+        /// The put is an `EXPIRE` or a `PERSIST`.
         case setsLifetime = 4
-        /// Its string is the one that was read.
+        /// The put keeps the string that was read.
         case keepsValue = 8
-        /// Its collection has numbers, and hidden ones.
+        /// The collection contains numbers. `hasHidden` means that it contains hidden numbers.
         case hasNumbers = 16
         case hasHidden = 32
-        /// Its expiry is no TTL that a client gave, and covers no sibling.
+        /// The expiry is not a TTL set by a client, and does not apply to siblings.
         case endsAlone = 64
-        /// It is the joining write of a round.
+        /// The put joins siblings for a garbage collection round.
         case settles = 128
-        /// Its metadata was made from what was read, and lacks only what depends on its dot.
+        /// `Heads.prepare` has completed the metadata, except for the parts that depend on the dot.
         case prepared = 256
-        /// Its value is the HyperLogLog that was read, with more elements. Format 14.
+        /// The value is the HyperLogLog that was read, with more elements. Since format 14.
         case hyperLogLog = 512
-        /// It contains no write of a client, but only what other regions have sent. Format 23.
+        /// The put contains only writes received from other regions. Since format 23.
         case replays = 1_024
-        /// Each entry of its journal lists the hidden numbers of the members that it changes. Format 23.
+        /// Each journal entry lists the hidden numbers of the members that it changes. Since format 23.
         case listsHidden = 2_048
     }
 
     private var flags: UInt16 = 0
-    /// When the key expires, in milliseconds since 1970; nil to go by the put's TTL.
+    /// When the key expires, in milliseconds since 1970. If nil, the put's TTL applies.
     package var expiry: UInt64?
 
-    /// One without flags.
     package init(expiry: UInt64? = nil) { self.expiry = expiry }
 
     package func has(_ flag: Flag) -> Bool { self.flags & flag.rawValue != 0 }
 
     package mutating func set(_ flag: Flag, if isSo: Bool = true) { if isSo { self.flags |= flag.rawValue } }
 
-    /// Takes note of the numbers in the collection that is put.
+    /// Sets `hasNumbers` and `hasHidden` from the collection that is being written.
     package mutating func note(_ collection: Collection) {
         self.set(.hasNumbers, if: collection.hasNumbers)
         self.set(.hasHidden, if: collection.hasHidden)
@@ -63,12 +63,14 @@ package struct Intent: Equatable, Sendable {
 }
 
 extension VersionMetadata {
-    /// A put that has one merges by the rules, whatever its coordinator knows of the bucket.
+    /// The put's intent. A put with an intent follows the `lww` merge rules, whatever bucket properties its coordinator
+    /// has.
     package var intent: Intent? { self.control(.intent).flatMap(Intent.init) }
 
-    /// Whether the node that has read for this put did not merge by the rules.
+    /// Whether the put carries a tally that was read, which means that the reading node did not use the `lww` merge
+    /// rules.
     package var carriesRead: Bool { self.control(.read) != nil }
 
-    /// The same for a put with that intent.
+    /// A copy with `intent` added.
     package func intending(_ intent: Intent) -> VersionMetadata { self.replacing([], by: [(.intent, intent.encoded)]) }
 }

@@ -1,24 +1,24 @@
 package import GyreBase
 package import NIOCore
 
-/// The three dates by which a version meets its siblings (docs/internals/causality.md#merging). Pure value.
+/// The three timestamps that determine how a version merges with its siblings (docs/internals/causality.md#merging).
 struct Lifetime {
-    /// That of the latest `SET` or addition.
+    /// The write time: the time of the latest `SET` or addition.
     var date: HybridTime
-    /// That of the `SET` or the creation of the key.
+    /// The creation time: the time of the `SET` or other write that created the key.
     var born: HybridTime
-    /// When it was given its TTL, or none.
+    /// The TTL time: when the TTL was last set or cleared.
     var given: HybridTime
-    /// Whether its collection has numbers, hidden or not, and whether it has hidden ones.
+    /// Whether the collection has any numbers, and whether it has hidden ones.
     var (hasNumbers, hasHidden) = (false, false)
-    /// Whether its value is a HyperLogLog that was added to. Its tally then has an increment of 0 for each addition.
+    /// Whether the value is a HyperLogLog with additions. The tally then records each addition as an increment of 0.
     var isHyperLogLog = false
-    /// Whether it has hidden numbers, and each entry of its journal lists those of the members that it changes.
+    /// Whether the collection has hidden numbers, and each journal entry lists those of the members that it changes.
     var listsHidden = false
 
     init(_ date: HybridTime) { (self.date, self.born, self.given) = (date, date, date) }
 
-    /// Where the field is missing, all three are the version's time.
+    /// If the version has no lifetime field, all three timestamps are the version's time.
     init(_ version: Version) {
         self.init(version.time)
         guard !version.metadata.isEmpty else { return }
@@ -55,27 +55,28 @@ struct Lifetime {
 }
 
 extension WallTime {
-    /// The expiry of end marks and retired versions: no clock shows them.
+    /// The expiry of delete markers and retired versions. It is in the past on every clock.
     package static let ended = WallTime(milliseconds: 0)
 }
 
 extension Version {
-    /// Whether it is an end mark or retired.
+    /// Whether the version is a delete marker or is retired.
     package var isEnded: Bool { self.expiry == .ended }
 
     /// Whether it is a plain put, whose writer has not read the key.
     package var isSet: Bool { !self.metadata.hasControls && self.collectionKind == nil }
 
-    /// Whether its collection may have numbers, which a write that removes them has to keep hidden.
+    /// Whether the collection may have numbers. A write that removes them must keep them as hidden numbers.
     package var mayHaveNumbers: Bool { Lifetime(self).hasNumbers }
 
-    /// When a retired version expired, and whether it has lost its value.
+    /// The original expiry of a retired version, and whether its value was dropped.
     var retirement: (expiry: UInt64, isStripped: Bool)? {
         guard self.isEnded, var field = self.metadata.control(.retired) else { return nil }
         return field.readMultipleIntegers(as: (UInt64, UInt8).self).map { ($0, $1 != 0) }
     }
 
-    /// What every owner makes of it long after its expiry. A text gives up its bytes, since an `EXPIRE` elsewhere has a copy of its own.
+    /// The form to which every owner reduces a version long after its expiry. A non-numeric string is dropped, which is
+    /// safe because a concurrent `EXPIRE` carries its own copy.
     fileprivate var retired: Version {
         let isStripped =
             self.collectionKind == nil && Counter.number(self.value) == nil && !Lifetime(self).isHyperLogLog
@@ -89,22 +90,23 @@ extension Version {
 }
 
 extension Siblings {
-    /// Whether a round may drop them. Owners drop one after the other; of two siblings, a new write could supersede the one that hides the other.
+    /// Whether garbage collection may drop the record. It must not have siblings: owners drop it at different times,
+    /// and a write in between could supersede the sibling that hides the other.
     package var isDroppable: Bool { self.versions.count <= 1 && self.versions.allSatisfy(\.isEnded) }
 
-    /// Whether they have no date of the last three seconds. A locked write is dated back, and must still come after a `SET` that another owner
-    /// has not dropped yet.
+    /// Whether all timestamps are at least three seconds old. A locked write is backdated, but must still be later than
+    /// a `SET` that another owner has not dropped yet.
     package func hasRested(at now: WallTime) -> Bool {
         self.versions.allSatisfy { max($0.time, Lifetime($0).date).wall.milliseconds + 3_000 <= now.milliseconds }
     }
 
-    /// As `hidingExpired`, but these versions stay, retired.
+    /// Like `hidingExpired`, but retires the expired versions instead of removing them.
     package func retiringExpired(at wall: WallTime, datedSince date: WallTime?) -> Siblings {
         self.with(
             versions: self.versions.map { !$0.isEnded && $0.isExpired(at: wall, datedSince: date) ? $0.retired : $0 })
     }
 
-    /// Whether encoded siblings are a tombstone, or have only end marks and retired versions.
+    /// Whether an encoded record is a tombstone, or has only delete markers and retired versions.
     package static func isEnded(_ record: ByteBuffer) -> Bool {
         guard let count = self.versionCount(of: record) else { return false }
         return count == 0
@@ -112,7 +114,8 @@ extension Siblings {
                 && (count == 1 || (try? Siblings(encoded: record))?.versions.allSatisfy(\.isEnded) ?? false)
     }
 
-    /// Whether encoded siblings are collections that merge by the rules. Only their join says whether a member is left.
+    /// Whether an encoded record has sibling collections that follow the `lww` merge rules. Only their join shows
+    /// whether any member remains.
     package static func awaitJoin(_ record: ByteBuffer) -> Bool {
         guard let versions = try? Siblings(encoded: record).versions, versions.count > 1 else { return false }
         return versions.contains { $0.collectionKind != nil && $0.metadata.control(.lifetime) != nil }

@@ -53,7 +53,7 @@ package struct PagedString: Sendable {
 }
 
 extension ByteBuffer {
-    /// Does to the readable bytes what `PagedString.overwrite` does to a string.
+    /// Like `PagedString.overwrite`, applied to the readable bytes.
     package mutating func overwrite(with bytes: ByteBuffer, at offset: Int) {
         self.writeRepeatingByte(0, count: Swift.max(0, offset + bytes.readableBytes - self.readableBytes))
         self.setBuffer(bytes, at: self.readerIndex + offset)

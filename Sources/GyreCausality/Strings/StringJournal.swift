@@ -126,6 +126,6 @@ extension Version {
 }
 
 extension VersionMetadata {
-    /// The same for a put that stores its value as it is, and does not begin a journal.
+    /// A copy for a put that stores its value directly instead of beginning a journal.
     package var withoutAppending: VersionMetadata { self.replacing([.appends], by: []) }
 }
