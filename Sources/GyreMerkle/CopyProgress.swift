@@ -1,21 +1,21 @@
 import GyreBase
 
-/// How far a partition of which next to nothing is held has been copied from another owner, page by page in storage order.
+/// The progress of copying a nearly empty partition from another owner, page by page in storage order.
 ///
-/// What is written here meanwhile does no harm, since pages are merged; what the peer gets behind the last page is left to the next
-/// exchange, and so is what only this side has. Pure value; not shared between threads.
+/// Local writes during the copy are safe, because pages are merged. The next exchange handles keys that only the local
+/// node has, and writes to the peer that the copy missed. Not shared between threads.
 struct CopyProgress: Sendable {
     /// All tokens of the partition.
     let tokens: ClosedRange<Token>
-    /// The inners that differed before, to be compared when the copy changes nothing.
+    /// The inner nodes that differed before the copy. They are compared if the copy changes nothing.
     let mask: UInt32
-    /// The last name that came.
+    /// The last name received.
     var last: ObjectName?
-    /// Nothing comes behind it.
+    /// Whether the last page has been received.
     var isComplete = false
-    /// A page is on its way.
+    /// Whether a page request is in flight.
     var isAsked = false
-    /// Objects that changed something here.
+    /// The number of objects that changed the local store.
     var changed = 0
 
     init(tokens: ClosedRange<Token>, mask: UInt32) {
@@ -23,10 +23,10 @@ struct CopyProgress: Sendable {
         self.mask = mask
     }
 
-    /// What to ask for next.
+    /// The request for the next page.
     var listing: Listing { Listing(tokens: self.tokens, after: self.last) }
 
-    /// Notes a page that came, or says what is wrong with it.
+    /// Records a received page. Returns the fault if the page is invalid.
     mutating func take(_ page: KeyPage, entriesMax: Int) -> PageFault? {
         if let fault = page.fault(for: self.listing, entriesMax: entriesMax) { return fault }
         self.last = page.entries.last?.name ?? self.last

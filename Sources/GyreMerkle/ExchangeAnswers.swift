@@ -1,38 +1,38 @@
 package import GyreBase
 
-/// The 32 leaves under one inner.
+/// The 32 leaves under one inner node.
 package struct LeafGroup: Hashable, Sendable {
-    /// Which inner, 0 to 31.
+    /// The index of the inner node, from 0 to 31.
     package let inner: Int
-    /// Its leaves; 32 unless a peer erred, which `ExchangeMachine` refuses.
+    /// The leaf hashes. `ExchangeMachine` rejects a group that does not have exactly 32.
     package let leaves: [UInt64]
 
-    /// Puts both together.
     package init(inner: Int, leaves: [UInt64]) {
         self.inner = inner
         self.leaves = leaves
     }
 }
 
-/// What the other side says to a root.
+/// The peer's response to a root hash.
 package enum RootAnswer: Hashable, Sendable {
-    /// It has the same root: nothing differs.
+    /// The peer has the same root, so the replicas agree.
     case same
-    /// It has another root above these 32 inners.
+    /// The peer has a different root. These are its 32 inner hashes.
     case inners([UInt64])
-    /// Its tree is not built.
+    /// The peer's tree is not built yet.
     case notReady
 }
 
-/// The other side's half of an exchange: two questions answered from the forest. Listing keys is the store's.
+/// The responder's side of an exchange. The forest answers requests for hashes, and the store lists the keys.
 extension MerkleForest {
-    /// Compares `root`, which a peer has for `partition`.
+    /// Compares a peer's `root` of `partition` with the local one.
     package func answer(root: UInt64, of partition: Int) -> RootAnswer {
         guard let tree = self.tree(of: partition) else { return .notReady }
         return tree.root == root ? .same : .inners(tree.inners)
     }
 
-    /// The leaves under the inners whose bits are set in `mask` (bit 0 is inner 0), ascending; nil unless ready.
+    /// The leaves under the inner nodes selected by `mask` (bit 0 is node 0), in ascending order. Nil unless the tree
+    /// is ready.
     package func leaves(of partition: Int, mask: UInt32) -> [LeafGroup]? {
         guard let tree = self.tree(of: partition) else { return nil }
         return mask.inners.map { LeafGroup(inner: $0, leaves: tree.leaves(under: $0)) }
@@ -44,48 +44,44 @@ extension UInt32 {
     var inners: [Int] { (0..<MerkleShape.fanOut).filter { self & (1 << UInt32($0)) != 0 } }
 }
 
-/// An object as a listing shows it.
+/// The name and digest of one object in a listing.
 package struct KeyEntry: Hashable, Sendable {
-    /// The object.
     package let name: ObjectName
     /// The digest of its record.
     package let digest: UInt64
 
-    /// Puts both together.
     package init(name: ObjectName, digest: UInt64) {
         self.name = name
         self.digest = digest
     }
 }
 
-/// What to list: the objects with a token in `tokens` and a name behind `after`, in storage order, up to a page.
+/// A request for one page of objects in storage order, with tokens in `tokens` and names after `after`.
 package struct Listing: Hashable, Sendable {
-    /// Where to look; both ends included.
+    /// The range of tokens to list.
     package let tokens: ClosedRange<Token>
-    /// The last name of the page before; nil for the first page.
+    /// The last name of the previous page, or nil for the first page.
     package let after: ObjectName?
 
-    /// Puts both together.
     package init(tokens: ClosedRange<Token>, after: ObjectName?) {
         self.tokens = tokens
         self.after = after
     }
 }
 
-/// What a listing gave.
+/// One page of a listing.
 package struct KeyPage: Hashable, Sendable {
-    /// In storage order, no name twice, `pageMax` at most.
+    /// At most `pageMax` entries, in storage order and without duplicates.
     package let entries: [KeyEntry]
-    /// True if there is nothing behind the last entry. A page that is not complete has an entry at least.
+    /// Whether this is the last page. Every other page has at least one entry.
     package let complete: Bool
 
-    /// Puts both together.
     package init(entries: [KeyEntry], complete: Bool) {
         self.entries = entries
         self.complete = complete
     }
 
-    /// What is wrong with this page as an answer to `listing`; nil for nothing.
+    /// Validates this page as a response to `listing`. Returns nil if it is valid.
     func fault(for listing: Listing, entriesMax: Int) -> PageFault? {
         guard self.entries.count <= entriesMax else {
             return .tooManyEntries(count: self.entries.count, countMax: entriesMax)
@@ -101,35 +97,35 @@ package struct KeyPage: Hashable, Sendable {
     }
 }
 
-/// What can be wrong with a page.
+/// Why a page is invalid.
 package enum PageFault: Error, Equatable, Sendable {
-    /// More entries than a page has.
+    /// The page has more entries than allowed.
     case tooManyEntries(count: Int, countMax: Int)
-    /// A name that does not come behind the one before it, or not behind the page before.
+    /// A name does not sort after the previous name, which may be on the previous page.
     case unsorted
     /// A name outside the tokens that were asked for.
     case outOfRange
-    /// A page without an entry that claims to have a successor.
+    /// The page is empty, but is not the last one.
     case noProgress
 }
 
-/// Why an exchange ended early. What was settled before stays settled, and the next exchange finds it in sync.
+/// Why an exchange ended early. The objects that it has already repaired stay repaired.
 package enum ExchangeFailure: Error, Equatable, Sendable {
     /// One side's tree is not built.
     case notReady
-    /// The peer, or the own store, gave no answer.
+    /// The peer or the local store did not respond.
     case noAnswer
-    /// An answer to a question that was not asked.
+    /// A response arrived that was not requested.
     case outOfPlace
-    /// Not 32 hashes, or not the inners that were asked for.
+    /// A response has the wrong number of hashes or leaf groups.
     case wrongCount(count: Int, wanted: Int)
-    /// The peer's leaves are not those of `inner`, which was asked for.
+    /// The peer sent the leaves of another inner node than the requested one.
     case wrongInner(Int, wanted: Int)
-    /// The peer's listing is no listing.
+    /// The peer sent an invalid page.
     case peerPage(PageFault)
-    /// The own listing is no listing.
+    /// The local store returned an invalid page.
     case ownPage(PageFault)
-    /// So many pages were listed that the rest is left to the next exchange.
+    /// The page limit was reached. The next exchange handles the rest.
     case tooManyPages(pagesMax: Int)
 }
 
@@ -141,10 +137,9 @@ package struct ExchangeSummary: Equatable, Sendable {
     package var keysDiffering = 0
     /// Leaves whose hashes differed.
     package var leavesDiffering = 0
-    /// Of these, the leaves in which no object differed, ascending, 1,024 at most: a change overtook the comparison, or
-    /// one of the trees is wrong. Rebuilding them on both sides is right in either case.
+    /// The differing leaves in which no object differed, in ascending order (at most 1,024). Either a write raced with
+    /// the comparison, or one of the trees is wrong. In both cases it is correct to rebuild these leaves on both sides.
     package var leavesSuspect: [Int] = []
 
-    /// Nothing so far.
     package init() {}
 }

@@ -1,46 +1,50 @@
 package import GyreBase
 
-/// Compares one partition with one other owner and says which objects differ (Dynamo §4.7): the initiator's side.
+/// The initiator's side of an exchange, which finds the objects of a partition that differ from another owner's (Dynamo
+/// §4.7).
 ///
-/// Root, inners and leaves are compared from the top. Then each run of leaves that differ, with nothing but empty ones
-/// between them, is listed on both sides page by page, and the pages are joined: what is only there is pulled, what is only here is pushed, what
-/// differs is reconciled. The caller does what a step says and tells the answer; an answer that nobody asked for, or
-/// that is not what it should be, ends the exchange. An input after the end is answered with `wait`.
+/// The machine compares the root, the inner nodes and then the leaves. It groups the differing leaves into *runs*,
+/// which may span empty leaves. Both sides list each run page by page, and the pages are compared. Objects that only
+/// the peer has are pulled, objects that only the local node has are pushed, and differing objects are reconciled. If
+/// the local partition is nearly empty, the machine may copy it from the peer instead (`CopyProgress`).
 ///
-/// A side that holds next to nothing needs no comparison: if it may, it copies the partition from the peer (`CopyProgress`).
+/// The caller performs each `Step` and passes in the response. An unexpected or invalid response ends the exchange.
+/// After the end, every input returns `wait`.
 ///
-/// It ends whatever the peer says: every page but the last has a new name, and pages are counted. It holds one page
-/// of each side, up to 1,024 indexes of leaves, and which leaves are empty. Trees and stores may change while it runs: the worst that comes of
-/// it is an object settled for nothing, or left to the next exchange. Pure value; not shared between threads.
+/// The exchange terminates whatever the peer sends, because every page but the last must have a new name, and the
+/// number of pages is limited. The machine stores one page per side, up to 1,024 leaf indexes, and which leaves are
+/// empty. Trees and stores may change during the exchange. At worst, an object is repaired needlessly or left to the
+/// next exchange. Not shared between threads.
 package struct ExchangeMachine: Sendable {
-    /// What to do now.
+    /// The caller's next action.
     package enum Step: Equatable, Sendable {
-        /// Nothing; answers are on their way, or the exchange has ended.
+        /// Do nothing. Responses are in flight, or the exchange has ended.
         case wait
-        /// Ask the peer for its root, telling ours: `onRoot`.
+        /// Send the local root to the peer, and pass the response to `onRoot`.
         case askRoot(UInt64)
-        /// Ask the peer for its leaves under these inners (bit 0 is inner 0): `onLeaves`.
+        /// Ask the peer for the leaves under these inner nodes (bit 0 is node 0), and pass them to `onLeaves`.
         case askLeaves(mask: UInt32)
-        /// List `own` in the own store (`onLocalKeys`), ask the peer to list `peer` (`onPeerKeys`); at least one is
-        /// there.
+        /// List `own` in the local store and call `onLocalKeys`. Ask the peer to list `peer` and call `onPeerKeys`. At
+        /// least one of the two is not nil.
         case list(own: Listing?, peer: Listing?)
-        /// Fetch `pull`, send `push`, do both with `reconcile`; then `onSettled`. At least one is not empty.
+        /// Fetch `pull`, send `push`, do both for `reconcile`, and then call `onSettled`. At least one list is not
+        /// empty.
         case settle(pull: [ObjectName], push: [ObjectName], reconcile: [ObjectName])
-        /// Ask the peer for a page of objects with their records: `onCopy`.
+        /// Ask the peer for a page of objects with their records, and pass it to `onCopy`.
         case copy(Listing)
-        /// Merge what came with that page; then `onMerged`.
+        /// Merge the records of that page, and then call `onMerged`.
         case merge
-        /// The end: everything was compared.
+        /// The exchange has compared everything.
         case done(ExchangeSummary)
-        /// The end: something went wrong.
+        /// The exchange has ended early.
         case failed(ExchangeFailure)
     }
 
-    /// Entries of a page, unless told otherwise.
+    /// The default number of entries per page.
     package static let pageMaxDefault = 256
-    /// Pages listed on one side in one exchange, unless told otherwise: 16 million objects.
+    /// The default limit on pages per side and exchange, which allows 16 million objects.
     package static let pagesMaxDefault = 65_536
-    /// Leaves listed in one go; a page holds about as many objects when there is one a leaf.
+    /// The maximum number of leaves in a run. With one object per leaf, a run fills about one page.
     package static let runLeavesMax = 256
 
     private enum Phase: Sendable {
@@ -53,17 +57,17 @@ package struct ExchangeMachine: Sendable {
         case ended
     }
 
-    /// What is known of one side's listing of the current run.
+    /// The state of one side's listing of the current run.
     private struct Side: Sendable {
-        /// Listed and not joined yet.
+        /// The entries that were received but not compared yet.
         var entries: ArraySlice<KeyEntry> = []
         /// The last name listed.
         var last: ObjectName?
-        /// Nothing comes behind `entries`.
+        /// Whether the last page has been received.
         var isComplete = false
-        /// A page is on its way.
+        /// Whether a page request is in flight.
         var isAsked = false
-        /// A page is needed: all is joined, and more is to come.
+        /// Whether another page is needed, because all received entries have been compared.
         var isHungry: Bool { self.entries.isEmpty && !self.isComplete }
 
         mutating func take(_ page: KeyPage) {
@@ -74,18 +78,19 @@ package struct ExchangeMachine: Sendable {
         }
     }
 
-    /// Who has the next name.
+    /// The next name in storage order, and which side has it.
     private enum Head {
         case local(ObjectName)
         case peer(ObjectName)
         case both(ObjectName, isEqual: Bool)
     }
 
-    /// Which partition is compared, 0 to Q − 1.
+    /// The partition being compared, from 0 to Q − 1.
     package let partition: Int
-    /// The most entries of a page, on both sides.
+    /// The maximum number of entries per page, on both sides.
     package let pageMax: Int
-    /// A run goes on across so many equal leaves: over a long way, listing them costs less than another question.
+    /// A run may span gaps of this many equal leaves. On a high-latency link, listing them is cheaper than another
+    /// request.
     package var gapMax = 0
 
     private let shape: MerkleShape
@@ -95,21 +100,22 @@ package struct ExchangeMachine: Sendable {
     private var summary = ExchangeSummary()
     /// The leaves that differ, ascending.
     private var leaves: [Int] = []
-    /// By leaf, whether both sides have nothing in it: a run may go on across such leaves, as listing them costs nothing.
+    /// For each leaf, whether it is empty on both sides. A run may span such leaves, because listing them is free.
     private var leavesEmpty: [Bool] = []
     /// How many of `leaves` are in the current run or in runs before it.
     private var leavesListed = 0
-    /// The run that is being listed, and which of `leaves` are in it.
+    /// The leaves of the current run. `runLeaves` is the corresponding range of indexes into `leaves`.
     private var run = 0..<0
     private var runLeaves = 0..<0
-    /// By leaf of `run`, whether an object differed in it.
+    /// For each leaf of `run`, whether one of its objects differed.
     private var leavesExplained: [Bool] = []
     private var pages = 0
     private var local = Side()
     private var peer = Side()
 
-    /// An exchange about `partition`, with pages of `pageMax` entries and no more than `pagesMax` of them. It copies when at most
-    /// `copyLeavesMax` leaves have something here; nil for one that only counts, only sends or looks at a part of the objects.
+    /// Creates an exchange that lists at most `pagesMax` pages of `pageMax` entries. It copies the partition if at most
+    /// `copyLeavesMax` local leaves are non-empty. Pass nil for an exchange that only counts, only sends, or covers a
+    /// subset of the objects.
     package init(
         shape: MerkleShape, partition: Int, copyLeavesMax: Int? = nil, pageMax: Int = Self.pageMaxDefault,
         pagesMax: Int = Self.pagesMaxDefault
@@ -132,14 +138,14 @@ package struct ExchangeMachine: Sendable {
 
     // MARK: - Inputs
 
-    /// Begins; `root` is our own.
+    /// Starts the exchange with the local `root`.
     package mutating func start(root: UInt64) -> Step {
         guard case .idle = self.phase else { return self.refuse(.outOfPlace) }
         self.phase = .root
         return .askRoot(root)
     }
 
-    /// The peer answered `askRoot`; `own` is our tree as it is now.
+    /// Handles the peer's response to `askRoot`. `own` is the current local tree.
     package mutating func onRoot(_ answer: RootAnswer, own local: MerkleTree) -> Step {
         guard case .root = self.phase else { return self.refuse(.outOfPlace) }
         switch answer {
@@ -153,7 +159,7 @@ package struct ExchangeMachine: Sendable {
             for (inner, pair) in zip(local.inners, theirs).enumerated() where pair.0 != pair.1 {
                 mask |= 1 << UInt32(inner)
             }
-            // The trees can have become equal since the roots were compared.
+            // The trees may have become equal since the roots were compared.
             guard mask != 0 else { return self.finish() }
             if let most = self.copyLeavesMax, local.filledLeafCount <= most {
                 return self.copy(on: CopyProgress(tokens: self.shape.tokens(of: self.partition), mask: mask))
@@ -163,7 +169,7 @@ package struct ExchangeMachine: Sendable {
         }
     }
 
-    /// The peer answered `askLeaves`; `own` is our tree as it is now.
+    /// Handles the peer's response to `askLeaves`. `own` is the current local tree.
     package mutating func onLeaves(_ groups: [LeafGroup], own local: MerkleTree) -> Step {
         guard case .leaves(let mask) = self.phase else { return self.refuse(.outOfPlace) }
         let wanted = mask.inners
@@ -186,7 +192,7 @@ package struct ExchangeMachine: Sendable {
         return self.nextRun()
     }
 
-    /// The own store answered the `own` of `list`.
+    /// Handles the local store's page for a `list` step.
     package mutating func onLocalKeys(_ page: KeyPage) -> Step {
         guard case .listing = self.phase, self.local.isAsked else { return self.refuse(.outOfPlace) }
         if let fault = page.fault(for: self.listing(self.local), entriesMax: self.pageMax) {
@@ -196,7 +202,7 @@ package struct ExchangeMachine: Sendable {
         return self.join()
     }
 
-    /// The peer answered the `peer` of `list`.
+    /// Handles the peer's page for a `list` step.
     package mutating func onPeerKeys(_ page: KeyPage) -> Step {
         guard case .listing = self.phase, self.peer.isAsked else { return self.refuse(.outOfPlace) }
         if let fault = page.fault(for: self.listing(self.peer), entriesMax: self.pageMax) {
@@ -206,13 +212,13 @@ package struct ExchangeMachine: Sendable {
         return self.join()
     }
 
-    /// What `settle` named is dealt with, or was left alone on purpose.
+    /// Continues after the objects of a `settle` step were repaired or deliberately skipped.
     package mutating func onSettled() -> Step {
         guard case .settling = self.phase else { return self.refuse(.outOfPlace) }
         return self.nextPages()
     }
 
-    /// The peer answered `copy`; the names and digests of what it sent.
+    /// Handles the peer's response to `copy`. `page` has the names and digests of the received objects.
     package mutating func onCopy(_ page: KeyPage) -> Step {
         guard case .copying(var copy) = self.phase, copy.isAsked else { return self.refuse(.outOfPlace) }
         if let fault = copy.take(page, entriesMax: self.pageMax) { return self.refuse(.peerPage(fault)) }
@@ -220,19 +226,20 @@ package struct ExchangeMachine: Sendable {
         return page.entries.isEmpty ? self.onMerged(changed: 0) : .merge
     }
 
-    /// What came with a page is merged, and `changed` of the objects were not here as they are now.
+    /// Continues after a `merge` step, in which `changed` objects altered the local store.
     package mutating func onMerged(changed: Int) -> Step {
         guard case .copying(var copy) = self.phase, !copy.isAsked else { return self.refuse(.outOfPlace) }
         copy.changed += changed
         self.summary.keysDiffering = copy.changed
         guard copy.isComplete else { return self.copy(on: copy) }
         guard copy.changed == 0 else { return self.finish() }
-        // The roots differ and no object does: one of the trees is wrong, and the leaves say where.
+        // The roots differ but no object does, so one of the trees is wrong. Compare the leaves to find where.
         self.phase = .leaves(mask: copy.mask)
         return .askLeaves(mask: copy.mask)
     }
 
-    /// An answer will not come: the peer is gone, said no, or the store cannot read. Ends the exchange.
+    /// Ends the exchange because a response will not arrive: the peer is down or has refused, or the store cannot be
+    /// read.
     package mutating func onFailure(_ failure: ExchangeFailure = .noAnswer) -> Step { self.refuse(failure) }
 
     private mutating func copy(on progress: CopyProgress) -> Step {
@@ -270,7 +277,7 @@ package struct ExchangeMachine: Sendable {
         let local = self.local.isHungry ? self.listing(self.local) : nil
         let peer = self.peer.isHungry ? self.listing(self.peer) : nil
         guard local != nil || peer != nil else {
-            // Whatever is left when both sides are complete has been joined.
+            // Once both sides are complete, all entries have been compared.
             invariant(self.local.entries.isEmpty && self.peer.entries.isEmpty, "entries left over")
             self.noteSuspects()
             return self.nextRun()
@@ -287,10 +294,10 @@ package struct ExchangeMachine: Sendable {
         Listing(tokens: self.shape.tokens(of: self.partition, leaves: self.run), after: side.last)
     }
 
-    /// Joins both sides up to the horizon: the smaller of the last names of sides that have more to list.
+    /// Compares both sides up to the *horizon*, which is the lowest last name of a side that has more pages.
     ///
-    /// Behind it the other side may still list something between. What lies behind stays for the next join, so that no
-    /// entry is sent twice; the side that set the horizon is used up and lists its next page.
+    /// Beyond the horizon, that side may still list further names. The other side's remaining entries are kept for the
+    /// next comparison, so that no entry is sent twice. The side that set the horizon then lists its next page.
     private mutating func join() -> Step {
         guard !self.local.isAsked, !self.peer.isAsked else { return .wait }
         var pull: [ObjectName] = []
@@ -314,7 +321,7 @@ package struct ExchangeMachine: Sendable {
         return .settle(pull: pull, push: push, reconcile: reconcile)
     }
 
-    /// Takes the first name that both sides have passed, and says who has it; nil at the horizon.
+    /// Removes and returns the next name up to which both sides have listed. Returns nil at the horizon.
     private mutating func nextHead() -> Head? {
         switch (self.local.entries.first, self.peer.entries.first) {
         case (nil, nil): return nil

@@ -1,13 +1,13 @@
 package import GyreBase
 package import NIOCore
 
-/// The bytes that keep one partition's tree over a clean stop, frozen (docs/internals/storage-format.md). Integers are
-/// big-endian: version 0x01, Q (4 bytes), partition (4), fingerprint of the salt (8), form (1), leaves, XXH3 of all
-/// before (8).
+/// The encoding that preserves a partition's tree across a clean shutdown. It is frozen
+/// (docs/internals/storage-format.md). The fields are big-endian: version 0x01, Q (4 bytes), partition (4), fingerprint
+/// of the salt (8), form (1), leaves, XXH3 of all preceding bytes (8).
 ///
-/// Form 0x01 has all 1,024 leaves, 8 bytes each. Form 0x00 has a count (2 bytes) and that many pairs of a leaf's
-/// index (2) and its sum (8), ascending, none 0. The shorter form is used, so that equal trees have equal bytes.
-/// Inners and root are sums and are computed again.
+/// Form 0x01 has all 1,024 leaves, 8 bytes each. Form 0x00 has a count (2 bytes), followed by the index (2) and sum (8)
+/// of each nonzero leaf in ascending order. The shorter form is always used, so equal trees have equal bytes. The inner
+/// nodes and the root are recomputed from the leaves.
 enum MerkleCheckpoint {
     static let version: UInt8 = 0x01
     private static let headBytes = 18
@@ -36,7 +36,7 @@ enum MerkleCheckpoint {
         let form = count <= Self.sparseLeavesMax ? Form.sparse : .dense
         buffer.reserveCapacity(minimumWritableBytes: Self.bytesMax)
         buffer.writeInteger(Self.version)
-        // Both fit by construction of the shape.
+        // `MerkleShape` guarantees that both values fit in 32 bits.
         buffer.writeInteger(UInt32(truncatingIfNeeded: shape.partitionCount))
         buffer.writeInteger(UInt32(truncatingIfNeeded: partition))
         buffer.writeInteger(salt.fingerprint)
@@ -54,7 +54,7 @@ enum MerkleCheckpoint {
         buffer.writeInteger(buffer.xxh3(from: start))
     }
 
-    /// Reads what `write` wrote, all of `bytes`. The length is settled before anything is hashed or reserved.
+    /// Decodes a checkpoint that fills all of `bytes`. The length is validated before any hashing or allocation.
     static func read(
         _ bytes: ByteBuffer, shape: MerkleShape, salt: MerkleSalt
     ) throws(DecodeError) -> (partition: Int, tree: MerkleTree) {
@@ -121,9 +121,9 @@ extension MerkleForest {
     /// The longest checkpoint of one partition, in bytes.
     package static let checkpointBytesMax = MerkleCheckpoint.bytesMax
 
-    /// The checkpoint of `partition`; nil unless that is ready.
+    /// The checkpoint of `partition`, or nil unless its tree is ready.
     ///
-    /// It is true only of the store as it is now: whoever keeps it must take it away before the next change.
+    /// A checkpoint is valid only for the current contents of the store. It must be deleted before the next change.
     package func checkpoint(of partition: Int) -> ByteBuffer? {
         guard let tree = self.tree(of: partition) else { return nil }
         var writer = ByteWriter()
@@ -131,10 +131,10 @@ extension MerkleForest {
         return writer.finish()
     }
 
-    /// Makes a partition ready from all of `bytes`, one checkpoint, and returns its index.
+    /// Restores a partition's tree from the checkpoint in `bytes`, and returns the partition's index.
     ///
-    /// Refuses another version, Q or salt, a wrong length and a wrong checksum; then nothing changes. What was held
-    /// of the partition is replaced, so this is for a start, before the first change.
+    /// Throws and changes nothing if the version, Q, salt, length or checksum is wrong. The existing tree is replaced,
+    /// so call this at startup, before the first change.
     package mutating func readCheckpoint(_ bytes: ByteBuffer) throws(DecodeError) -> Int {
         let (partition, tree) = try MerkleCheckpoint.read(bytes, shape: self.shape, salt: self.salt)
         self.install(tree, partition: partition)

@@ -1,54 +1,53 @@
 package import GyreBase
 
-/// One object as a scan of the store finds it.
+/// An object found by a scan of the store.
 package struct ScannedObject: Hashable, Sendable {
-    /// Where the object lies.
     package let token: Token
     /// The digest of its record.
     package let digest: UInt64
 
-    /// Puts both together.
     package init(token: Token, digest: UInt64) {
         self.token = token
         self.digest = digest
     }
 }
 
-/// How far the tree of a partition is.
+/// The build state of a partition's tree.
 package enum PartitionState: Hashable, Sendable {
-    /// Nothing is known; changes are ignored.
+    /// The tree does not exist, and changes are ignored.
     case unbuilt
-    /// Leaves below `nextLeaf` are scanned and follow changes; the others are neither.
+    /// The leaves below `nextLeaf` have been scanned and track changes. The others have not been scanned yet.
     case building(nextLeaf: Int)
-    /// All leaves follow changes; the tree may be compared.
+    /// All leaves track changes, and the tree may be compared.
     case ready
 }
 
-/// The hash trees of all partitions of one node, kept up to date by every change of an object.
+/// The Merkle trees of all partitions of one node. Every change to an object updates them.
 ///
-/// A tree is allocated when its partition gets its first object: an empty one costs ten bytes. Partitions are named by
-/// their index; a question about an index outside the ring is answered as one about an unbuilt partition, because such
-/// an index may come from a peer. Pure value with one owner; every operation but those that take objects is O(1).
+/// A tree is allocated when its partition gets its first object. An empty partition costs ten bytes. Partitions are
+/// identified by index. Queries treat an out-of-range index as an unbuilt partition, because it may come from a peer.
+/// Operations are O(1), except those that take a list of objects.
 package struct MerkleForest: Sendable {
     private static let unbuilt: Int16 = -1
     private static let ready = Int16(MerkleShape.leavesPerPartition)
 
     /// How tokens map to partitions and leaves.
     package let shape: MerkleShape
-    /// What the elements are salted with.
+    /// The salt for the hashes of objects.
     package let salt: MerkleSalt
-    /// Leaves that `rebuildLeaf` found to be wrong, since the start.
+    /// The number of leaves that `rebuildLeaf` has corrected since startup.
     package private(set) var leavesCorrected: UInt64 = 0
 
-    /// By partition; nil when all leaves are 0.
+    /// The tree of each partition, or nil if all of its leaves are 0.
     private var trees: [MerkleTree?]
-    /// By partition: the first leaf that is not scanned yet, or `unbuilt`. So a change counts if its leaf is below.
+    /// For each partition, the first leaf that is not scanned yet, or `unbuilt`. Only changes to lower leaves are
+    /// applied.
     private var nextLeaves: [Int16]
-    /// Changes that are not in `trees` yet. Each lands in memory that the processor has to fetch, and for many in a row it waits once.
+    /// Changes that are not applied to `trees` yet. Each one causes a cache miss, and batching lets the misses overlap.
     private var pending: [(partition: Int, leaf: Int, delta: UInt64)] = []
     private static let pendingMost = 32
 
-    /// All partitions unbuilt.
+    /// Creates a forest in which all partitions are unbuilt.
     package init(shape: MerkleShape, salt: MerkleSalt) {
         self.shape = shape
         self.salt = salt
@@ -58,9 +57,10 @@ package struct MerkleForest: Sendable {
 
     // MARK: - Changes
 
-    /// The record at `token` changed from digest `old` to `new`; nil means absent. On the path of every put.
+    /// Records that the digest of the object at `token` changed from `old` to `new`. Nil means absent. Every put calls
+    /// this.
     ///
-    /// Must be told in the order in which the store changed, and in order with the scans (see `onScanned`).
+    /// Report changes in the order in which the store applied them, and in order with scans (see `onScanned`).
     package mutating func onChange(_ token: Token, old: UInt64?, new: UInt64?) {
         let partition = self.shape.partition(of: token)
         let leaf = self.shape.leaf(of: token)
@@ -71,7 +71,7 @@ package struct MerkleForest: Sendable {
         if self.pending.count == Self.pendingMost { self.settle() }
     }
 
-    /// Makes all partitions ready and empty; only right for a store that was just created.
+    /// Marks all partitions as ready and empty. Call this only for a newly created store.
     package mutating func markEmpty() {
         for partition in self.trees.indices {
             self.replace(partition, by: nil)
@@ -79,7 +79,7 @@ package struct MerkleForest: Sendable {
         }
     }
 
-    /// Forgets the tree of `partition`, which becomes unbuilt and gives its memory back.
+    /// Frees the tree of `partition`, which becomes unbuilt.
     package mutating func drop(_ partition: Int) {
         guard self.trees.indices.contains(partition) else { return }
         self.replace(partition, by: nil)
@@ -88,17 +88,17 @@ package struct MerkleForest: Sendable {
 
     // MARK: - Building
 
-    /// Starts to build the tree of `partition` from its first leaf; whatever was known of it is forgotten.
+    /// Discards any existing tree of `partition`, and starts building it from the first leaf.
     package mutating func beginBuild(_ partition: Int) {
         precondition(self.trees.indices.contains(partition), "partition \(partition) of \(self.trees.count)")
         self.replace(partition, by: nil)
         self.nextLeaves[partition] = 0
     }
 
-    /// A scan of `leaves` of `partition` found exactly `objects`; after the last leaf the partition is ready.
+    /// Adds the `objects` that a scan of `leaves` found. The partition is ready after its last leaf.
     ///
-    /// `leaves` must begin at `nextLeaf`. The caller keeps scans in order with changes: a change that the scan saw was
-    /// told before, and one that it did not see is told after. What is refused changes nothing.
+    /// `leaves` must begin at `nextLeaf`. Changes that the scan saw must be reported before this call, and all others
+    /// after it. If this throws, nothing has changed.
     package mutating func onScanned(
         _ partition: Int, leaves: Range<Int>, objects: [ScannedObject]
     ) throws(MerkleError) {
@@ -107,14 +107,14 @@ package struct MerkleForest: Sendable {
             throw .wrongLeaves(leaves, next: next)
         }
         let sums = try self.sums(of: objects, in: leaves, of: partition)
-        // Leaves from `nextLeaf` on are 0, because no change has touched them.
+        // The leaves from `nextLeaf` on are still 0, because changes to them were ignored.
         for (leaf, sum) in zip(leaves, sums) { self.add(sum, to: leaf, of: partition) }
         self.nextLeaves[partition] = Int16(leaves.upperBound)
     }
 
-    /// A scan of one leaf that follows changes found exactly `objects`; true if the tree had something else.
+    /// Recomputes a built leaf from the `objects` that a scan found. Returns true if the leaf was wrong.
     ///
-    /// The order of scans and changes must be kept as in `onScanned`. A correction is counted in `leavesCorrected`.
+    /// Scans and changes must be ordered as for `onScanned`. Corrections are counted in `leavesCorrected`.
     @discardableResult
     package mutating func rebuildLeaf(
         _ partition: Int, leaf: Int, objects: [ScannedObject]
@@ -137,9 +137,9 @@ package struct MerkleForest: Sendable {
         self.nextLeaves[partition] = Self.ready
     }
 
-    // MARK: - Questions
+    // MARK: - Queries
 
-    /// How far the tree of `partition` is; an index outside the ring is unbuilt.
+    /// The build state of `partition`. An out-of-range index is reported as unbuilt.
     package func state(of partition: Int) -> PartitionState {
         guard self.trees.indices.contains(partition) else { return .unbuilt }
         switch self.nextLeaves[partition] {
@@ -152,8 +152,8 @@ package struct MerkleForest: Sendable {
     /// True if the tree of `partition` may be compared.
     package func isReady(_ partition: Int) -> Bool { self.state(of: partition) == .ready }
 
-    /// The tree of `partition`; nil unless it is ready. Shares storage; do not keep it while changes come in, because
-    /// the next change would copy it.
+    /// The tree of `partition`, or nil unless it is ready. The result shares storage with the forest. Do not keep it,
+    /// because the next change would then copy the tree.
     package func tree(of partition: Int) -> MerkleTree? {
         guard self.isReady(partition) else { return nil }
         var tree = self.trees[partition] ?? MerkleTree()
@@ -167,19 +167,20 @@ package struct MerkleForest: Sendable {
         return self.pending.reduce(self.trees[partition]?.root ?? 0) { $1.partition == partition ? $0 &+ $1.delta : $0 }
     }
 
-    /// The 32 inners of `partition`; nil unless it is ready.
+    /// The 32 inner hashes of `partition`, or nil unless it is ready.
     package func inners(of partition: Int) -> [UInt64]? { self.tree(of: partition)?.inners }
 
-    /// The 32 leaves of `partition` under `inner` (0 to 31); nil unless it is ready and there is such an inner.
+    /// The 32 leaves under the inner node `inner` (0 to 31). Nil if the partition is not ready or `inner` is out of
+    /// range.
     package func leaves(of partition: Int, under inner: Int) -> [UInt64]? {
         guard (0..<MerkleShape.fanOut).contains(inner) else { return nil }
         return self.tree(of: partition)?.leaves(under: inner)
     }
 
-    /// What all trees cost in memory, in bytes; without the ten bytes of each partition. O(Q).
+    /// The memory used by all trees, in bytes, excluding the fixed ten bytes per partition. O(Q).
     package var treeBytes: Int { self.trees.reduce(0) { $0 + ($1?.bytes ?? 0) } }
 
-    // MARK: - Inside
+    // MARK: - Helpers
 
     private mutating func settle() {
         while let change = self.pending.popLast() { self.trees[change.partition]?.add(change.delta, to: change.leaf) }
@@ -196,7 +197,7 @@ package struct MerkleForest: Sendable {
         self.trees[partition]?.add(delta, to: leaf)
     }
 
-    /// The sum of each of `leaves`; refuses an object that lies elsewhere.
+    /// The sum for each of `leaves`. Throws if an object is outside them.
     private func sums(
         of objects: [ScannedObject], in leaves: Range<Int>, of partition: Int
     ) throws(MerkleError) -> [UInt64] {

@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// What this room refuses.
+/// The errors of this module.
 package enum MerkleError: Error, Equatable, Sendable {
     /// Q is not a power of two within its range.
     case invalidPartitionCount(Int, allowed: ClosedRange<Int>)
@@ -8,20 +8,21 @@ package enum MerkleError: Error, Equatable, Sendable {
     case notBuilt(partition: Int)
     /// A scan does not begin at the first leaf that is missing, is empty, or runs past the last leaf.
     case wrongLeaves(Range<Int>, next: Int)
-    /// An object handed in with a scan does not lie in the leaves that were scanned.
+    /// A scan reported an object outside the scanned leaves.
     case outsideLeaves(Token)
 }
 
-/// How the token space is cut: Q partitions by the top bits of a token, 1,024 leaves in each by the next ten.
+/// The division of the token space. The top bits of a token select one of Q partitions, and the next ten bits select
+/// one of its 1,024 leaves.
 ///
-/// A leaf is a closed range of tokens, hence one contiguous range on disk. A tree has three levels:
-/// a root, 32 inners, and 32 leaves under each. Pure value; arithmetic only.
+/// A leaf is a range of tokens, and thus a contiguous range on disk. A tree has three levels: a root, 32 inner nodes,
+/// and 32 leaves under each inner node.
 package struct MerkleShape: Hashable, Sendable {
     /// Leaves of one partition.
     package static let leavesPerPartition = 1_024
-    /// Children of the root and of each inner.
+    /// The number of children of the root and of each inner node.
     package static let fanOut = 32
-    /// The range of Q, as that of the ring.
+    /// The valid values of Q, which are the same as for the ring.
     package static let partitionCountRange = 8...65_536
 
     private static let leafBits = 10
@@ -60,16 +61,17 @@ package struct MerkleShape: Hashable, Sendable {
         let width = UInt64(64 - self.partitionBits - Self.leafBits)
         let head = UInt64(partition) << UInt64(Self.leafBits)
         let first = (head + UInt64(leaves.lowerBound)) << width
-        // The end of the last leaf of the ring is 2^64: the shift drops that bit, and one below zero is the last token.
+        // The last leaf of the ring ends at 2^64. The shift wraps that to zero, and subtracting one gives the last
+        // token.
         let last = ((head + UInt64(leaves.upperBound)) << width) &- 1
         return Token(rawValue: first)...Token(rawValue: last)
     }
 }
 
-/// What makes one cluster's hashes differ from another's, and what an object adds to its leaf.
+/// The salt that makes each cluster's hashes different. It computes the *element* that an object adds to its leaf.
 ///
-/// Derived from the cluster's name, so that every member has it without being told. It keeps collisions from being
-/// prepared once for all clusters; it is no secret from those who know the name. Pure value.
+/// The salt is derived from the cluster's name, so members need not exchange it. It prevents precomputed collisions
+/// that work against every cluster. It is not secret from anyone who knows the name.
 package struct MerkleSalt: Hashable, Sendable {
     // Both seeds are part of the frozen checkpoint format: "GYRESALT" and "GYREMARK" in ASCII.
     private static let nameSeed: UInt64 = 0x4759_5245_5341_4C54
@@ -83,12 +85,12 @@ package struct MerkleSalt: Hashable, Sendable {
     /// A hash of the salt; a checkpoint carries it, so that it is refused in another cluster.
     package var fingerprint: UInt64 { StableHash.xxh3(self.rawValue, seed: Self.fingerprintSeed) }
 
-    /// What an object at `token` whose record has `digest` adds to its leaf; an absent object adds 0.
+    /// The value that an object with this token and digest adds to its leaf.
     package func element(_ token: Token, digest: UInt64) -> UInt64 {
         StableHash.xxh3(token.rawValue, digest, seed: self.rawValue)
     }
 
-    /// As the other `element`, with nil for an absent object.
+    /// Like `element(_:digest:)`, but returns 0 for an absent object, whose digest is nil.
     package func element(_ token: Token, digest: UInt64?) -> UInt64 {
         guard let digest else { return 0 }
         return self.element(token, digest: digest)

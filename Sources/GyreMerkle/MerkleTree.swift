@@ -1,23 +1,22 @@
-/// The hash tree of one partition: 1,024 leaves, 32 inners, one root, each the sum of what is below it.
+/// The Merkle tree of one partition: 1,024 leaves, 32 inner nodes and a root. Each node is the sum of its children.
 ///
-/// A leaf is the sum, modulo 2^64, of the elements of its objects. A sum does not depend on the order in which
-/// objects came, and one object is exchanged for another by three additions. With exclusive or an object applied
-/// twice would vanish; in a sum it shows. Invariant: every inner and the root are exactly the sums of their children.
+/// A leaf is the sum, modulo 2^64, of the elements of its objects. A sum is independent of insertion order, and
+/// replacing an object takes three additions. Unlike XOR, a sum reveals an object that was added twice.
 ///
-/// Departs from Merkle's trees, where a node is a hash of its children: a collision would have to be found in 64 bits
-/// of salted sums, which is enough against accidents and strangers, and not meant to be more
-/// (docs/internals/repair.md#merkle-trees). Pure value; 8,456 bytes in one allocation.
+/// In a classic Merkle tree, a node is a hash of its children. Salted 64-bit sums are weaker. They protect against
+/// accidental collisions and outsiders, and are not meant to do more (docs/internals/repair.md#merkle-trees). A tree
+/// takes 8,456 bytes in one allocation.
 package struct MerkleTree: Equatable, Sendable {
-    /// Root, inners and leaves.
+    /// The number of nodes in a tree.
     package static let wordCount = 1 + MerkleShape.fanOut + MerkleShape.leavesPerPartition
-    /// What one tree may cost in memory: 16 bytes a leaf.
+    /// The memory budget of one tree: 16 bytes per leaf.
     package static let bytesMax = 16 * MerkleShape.leavesPerPartition
 
     private static let leavesStart = 1 + MerkleShape.fanOut
-    /// What Swift keeps in front of an array's elements.
+    /// The size of a Swift array's header.
     private static let arrayHeadBytes = 32
 
-    /// The root, then the inners, then the leaves.
+    /// The root, then the inner nodes, then the leaves.
     private var words: [UInt64]
 
     /// The tree of an empty partition: all words are 0.
@@ -39,7 +38,7 @@ package struct MerkleTree: Equatable, Sendable {
     /// All 1,024 leaves.
     package var leaves: [UInt64] { Array(self.words[Self.leavesStart...]) }
 
-    /// How many leaves have something in them, as far as sums tell.
+    /// The number of nonzero leaves, which approximates the number of leaves that have objects.
     package var filledLeafCount: Int { self.root == 0 ? 0 : self.words[Self.leavesStart...].count { $0 != 0 } }
 
     /// The 32 leaves under `inner` (0 to 31).
@@ -55,13 +54,13 @@ package struct MerkleTree: Equatable, Sendable {
         return self.words[Self.leavesStart + leaf]
     }
 
-    /// Exchanges one object's element in `leaf` for another; 0 stands for an absent object. O(1).
+    /// Replaces one object's element in `leaf`. The element of an absent object is 0. O(1).
     package mutating func replace(_ leaf: Int, old: UInt64, new: UInt64) { self.add(new &- old, to: leaf) }
 
-    /// Sets the sum of `leaf` outright, for a leaf that was scanned. O(1).
+    /// Sets the sum of `leaf` to the result of a scan. O(1).
     package mutating func set(_ leaf: Int, to sum: UInt64) { self.add(sum &- self.leaf(leaf), to: leaf) }
 
-    /// Adds `delta` to `leaf` and to all above it, modulo 2^64.
+    /// Adds `delta` to `leaf` and its ancestors, modulo 2^64.
     package mutating func add(_ delta: UInt64, to leaf: Int) {
         precondition((0..<MerkleShape.leavesPerPartition).contains(leaf), "leaf \(leaf)")
         self.words[Self.leavesStart + leaf] &+= delta
