@@ -11,7 +11,6 @@ package struct BallotCheck: Hashable, Sendable {
     /// Whether this owner has promised a higher ballot than the record has.
     package let isBelowPromise: Bool
 
-    /// Joins the parts.
     package init(cluster: ClusterID, isProposal: Bool, isBelowPromise: Bool) {
         self.cluster = cluster
         self.isProposal = isProposal

@@ -2,32 +2,31 @@ package import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// One name in the change log. Pure value.
+/// The name of a changed object in the change log.
 package struct LoggedName: Hashable, Sendable {
     /// How the change came to this node.
     package enum Origin: Hashable, Sendable {
-        /// It has coordinated the write as an owner.
+        /// This node coordinated the write as an owner.
         case own
-        /// Another region has sent it.
+        /// Another region sent the write.
         case received
-        /// It has coordinated the write in the place of that owner.
+        /// This node coordinated the write as a fallback for the given owner.
         case fallback(NodeID)
     }
 
     package let name: ObjectName
     package let origin: Origin
 
-    /// Joins the two.
     package init(_ name: ObjectName, _ origin: Origin) { (self.name, self.origin) = (name, origin) }
 }
 
-/// Which part of a change log is on the disk. A position counts the bytes of all entries before it. Pure value.
+/// The range of the change log that is on disk. A position is a byte offset from the beginning of the log.
 package struct LogExtent: Hashable, Sendable {
-    /// Names a time in which the log has missed no write; 0 while it is off.
+    /// Identifies a period during which the log has recorded every write. It is 0 while the log is off.
     package var epoch: UInt64 = 0
     package var (start, end): (UInt64, UInt64) = (0, 0)
 
-    /// That of a log that has never run.
+    /// The extent of a log that has never been enabled.
     package init() {}
 
     /// Reads `body`.
@@ -36,7 +35,7 @@ package struct LogExtent: Hashable, Sendable {
         (self.epoch, self.start, self.end) = try (reader.readFixed(), reader.readFixed(), reader.readFixed())
     }
 
-    /// The three numbers, 8 bytes each.
+    /// The encoding: epoch, start and end, 8 bytes each.
     package var body: ByteBuffer {
         var body = ByteBuffer()
         body.writeMultipleIntegers(self.epoch, self.start, self.end)
@@ -44,19 +43,19 @@ package struct LogExtent: Hashable, Sendable {
     }
 }
 
-/// Work on the change log. Each is answered with a `LogPage`.
+/// A request to the change log. The reply is always a `LogPage`.
 package enum LogRequest: Sendable {
-    /// From now on each update that changes something adds its name; none with the epoch 0.
+    /// Sets the epoch. A nonzero epoch turns on the logging of changed objects, and 0 turns it off.
     case turn(epoch: UInt64)
     /// Adds names, if the log is on.
     case note([LoggedName], at: WallTime)
     /// Removes up to `ChangeLog.trimMax` entries that begin before the position.
     case trim(before: UInt64)
-    /// Reads whole entries from a position on, until they have so many bytes.
+    /// Reads whole entries from a position until they total at least `bytes` bytes.
     case read(from: UInt64, bytes: Int)
 }
 
-/// Entries of the change log. Pure value.
+/// A page of change log entries.
 package struct LogPage: Sendable {
     /// The names of one commit.
     package struct Entry: Sendable {
@@ -67,13 +66,13 @@ package struct LogPage: Sendable {
 
     package let extent: LogExtent
     package private(set) var entries: [Entry] = []
-    /// Where the next read begins; nil where an entry is gone or damaged.
+    /// The position for the next read, or nil if an entry is missing or damaged.
     package private(set) var next: UInt64?
 
     /// The answer to a write.
     package init(_ extent: LogExtent) { (self.extent, self.next) = (extent, extent.end) }
 
-    /// The answer to a read; `entry` looks a position up.
+    /// The reply to a read. `entry` returns the stored entry at a position.
     package init(_ extent: LogExtent, from start: UInt64, bytes: Int, entry: (UInt64) -> ByteBuffer?) {
         self.extent = extent
         var position = start
@@ -103,28 +102,28 @@ extension LogPage.Entry {
     }
 }
 
-/// The writing end of a change log, for every engine (docs/internals/regions.md). Pure value.
+/// The writer of the change log, shared by all storage engines (docs/internals/regions.md).
 package struct ChangeLog: Sendable {
-    /// So many entries does one request remove.
+    /// The maximum number of entries that one request removes.
     package static let trimMax = 1_024
-    /// An entry takes no further name from so many bytes on.
+    /// An entry is closed when it reaches this size.
     private static let entryBytes = 16 << 10
 
     package private(set) var extent: LogExtent
     private var open = ByteBuffer()
     private var closed: [(position: UInt64, value: ByteBuffer)] = []
 
-    /// Goes on where the disk says.
+    /// Resumes the log from the extent stored on disk.
     package init(_ extent: LogExtent) { self.extent = extent }
 
-    /// Where the entry at a position is kept: table, position (8 bytes, big-endian).
+    /// The storage key of the entry at `position`: table, position (8 bytes, big-endian).
     package static func key(_ position: UInt64) -> ByteBuffer {
         var key = ByteBuffer()
         key.writeMultipleIntegers(StorageTable.changes.rawValue, position)
         return key
     }
 
-    /// A request of the commit under way was done.
+    /// Logs the object that `request` changed in the current commit, if any.
     package mutating func follow(_ request: StorageRequest, _ outcome: StorageOutcome) {
         guard self.extent.epoch != 0 else { return }
         if case .merge(_, let name, _, _, let now?, _) = request, case .merged = outcome {
@@ -141,7 +140,8 @@ package struct ChangeLog: Sendable {
         }
     }
 
-    /// Does a write. `trim` removes the stored entries that begin in a range, and says where the last one ended.
+    /// Performs a write request. `trim` must remove stored entries that begin in the range, and return the end of the
+    /// last.
     package mutating func write(_ request: LogRequest, trim: (Range<UInt64>) -> UInt64) -> LogPage {
         switch request {
         case .turn(let epoch): self.extent.epoch = epoch
@@ -154,7 +154,7 @@ package struct ChangeLog: Sendable {
         return LogPage(self.extent)
     }
 
-    /// The entries that go to the disk with the commit under way.
+    /// Returns the entries to write with the current commit.
     package mutating func takeEntries() -> [(position: UInt64, value: ByteBuffer)] {
         self.close()
         defer { self.closed = [] }

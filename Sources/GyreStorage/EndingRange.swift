@@ -1,23 +1,22 @@
 package import GyreBase
 import GyreCausality
 
-/// When an object ends, or that it has ended: what the index of endings is sorted by.
+/// The sort key of the *endings index*, which lists tombstones and objects that have an expiry.
 ///
-/// A living object without an expiry has none, so that whoever collects what is dead never walks over it.
+/// A live object without an expiry is not indexed, so garbage collection never scans it.
 package struct Ending: Hashable, Comparable, Sendable {
     // On disk; never renumber.
     /// Zero for a tombstone, otherwise the earliest expiry among the versions, in milliseconds.
     package let rawValue: UInt64
 
-    /// Of all that a round of tombstones drops or joins.
+    /// The ending of every record that tombstone collection must drop or join.
     package static let deleted = Ending(rawValue: 0)
-    /// No object that expires has an earlier one.
+    /// The lowest ending of an object with an expiry.
     package static let firstExpiry = Ending(rawValue: 1)
 
-    /// Wraps what is on disk.
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// That of an object with `record`; nil when it has none.
+    /// The ending of `record`, or nil if it is not indexed.
     package init?(of record: ObjectRecord) {
         if record.versionCount == 0 || record.versionCount > 1 && Siblings.awaitJoin(record.body) {
             self = .deleted
@@ -28,50 +27,47 @@ package struct Ending: Hashable, Comparable, Sendable {
         }
     }
 
-    /// The sooner one first, and tombstones before all.
+    /// Tombstones sort first, followed by expiries in time order.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// An object in the order of what ends first; without a name, the first that ends then.
+/// A position in the endings index. Without a name, it is the position of the first object with that ending.
 package struct EndingPlace: Hashable, Sendable {
-    /// When it ends.
     package let ending: Ending
-    /// The object.
     package let name: ObjectName?
 
-    /// Joins the two.
     package init(_ ending: Ending, _ name: ObjectName? = nil) {
         self.ending = ending
         self.name = name
     }
 
-    /// Whether an object comes at this place or later.
+    /// Whether the given object sorts at or after this position.
     package func isReached(by name: ObjectName, _ ending: Ending) -> Bool {
         ending > self.ending || ending == self.ending && self.name.map { $0 <= name } ?? true
     }
 }
 
-/// Which objects that are dead, or will be, a question is about.
+/// A query of the endings index.
 ///
-/// The answer shows all that was written before the question, and nothing that a power cut could still take back. A page may be
-/// shorter than `countMax` and yet not the last one (`ObjectPage.isComplete`): then the same question, or one that goes on after the
-/// last entry, gets on.
+/// The reply reflects all earlier writes, and contains nothing that a power failure could undo. A page may be shorter
+/// than `countMax` without being the last (`ObjectPage.isComplete`). Repeating the query, or continuing after the last
+/// entry, then makes progress.
 package enum EndingRange: Sendable {
-    /// Tombstones in storage order, from a token on and, with `after`, behind an object.
+    /// Tombstones in storage order, starting at a token, and after the object `after` if it is given.
     case tombstones(from: Token, after: ObjectName? = nil, countMax: Int)
-    /// Objects with a version that expired before a moment, the soonest expiry first, from one place on.
+    /// Objects with a version that expired by `before`, in order of expiry, starting at `from`.
     case expired(from: EndingPlace? = nil, before: WallTime, countMax: Int)
-    /// The same by the index alone, for whoever only counts: no record is read, and nothing is synced.
+    /// Like `expired`, but for counting. It uses only the index, so no record is read and nothing is synced.
     case passed(from: EndingPlace, before: WallTime, countMax: Int)
 
-    /// The most entries.
+    /// The maximum number of entries in the reply.
     package var countMax: Int {
         switch self {
         case .tombstones(_, _, let countMax), .expired(_, _, let countMax), .passed(_, _, let countMax): countMax
         }
     }
 
-    /// Whether it is about tombstones, which follow each other in storage order.
+    /// Whether the query lists tombstones, which are returned in storage order.
     package var isOfTombstones: Bool {
         if case .tombstones = self { true } else { false }
     }
@@ -79,7 +75,7 @@ package enum EndingRange: Sendable {
     /// How much of each record the answer has.
     package var shape: ListShape { self.isOfTombstones ? .brief : .digests }
 
-    /// Whether the object `name`, which has `ending`, is one of them.
+    /// Whether the query matches the object `name` with this `ending`.
     package func contains(_ name: ObjectName, _ ending: Ending) -> Bool {
         switch self {
         case .tombstones(let token, let after, _):

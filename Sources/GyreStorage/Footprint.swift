@@ -2,35 +2,36 @@ import GyreBase
 package import GyreCausality
 import NIOCore
 
-/// What a record counts for in the figures of its bucket: how much room it takes, and until when it is a key. Pure value.
+/// A record's contribution to the statistics of its bucket: its size, and when its key expires.
 package struct Footprint: Hashable, Sendable {
-    /// From so many bytes on a record may be among the largest, and its type is looked at.
+    /// From this size on, a record is a candidate for the list of largest keys, and its type is determined.
     package static let largeBytes: UInt32 = 1 << 10
 
-    /// The bytes of the record, with all of its journal; zero for a tombstone and where there is none.
+    /// The size of the record, including its whole journal. Zero for a tombstone or an absent record.
     package var bytes: UInt32 = 0
     /// The type of a large collection.
     package var kind: Collection.Kind?
     /// Whether it is a collection whose journal drops its oldest entries.
     package var isLargeCollection = false
-    /// Whether it has siblings, of which one has an expiry. The index of endings does not say when such a key ends.
+    /// Whether the record has siblings and at least one has an expiry. The endings index cannot tell when such a key
+    /// expires.
     package var hasMixedEnds = false
-    /// When its last version expires, in milliseconds; the greatest number for never.
+    /// When the last version expires, in milliseconds, or `UInt64.max` for never.
     package var end = UInt64.max
-    /// When it ends where siblings are read as `Heads`.
+    /// When the key expires under the `lww` merge rules (`Heads`).
     package var endByRules = UInt64.max
 
-    /// That of nothing.
+    /// The footprint of an absent record.
     package init() {}
 
-    /// That of a record. The usual one, short and without an expiry, is not looked into.
+    /// Computes the footprint of a record. The usual record, which is short and has no expiry, is not decoded.
     package init(_ record: ObjectRecord) {
         guard record.isLive else { return }
         self.bytes = UInt32(clamping: record.body.readableBytes)
         if record.hasExpiry || self.bytes >= Self.largeBytes || Siblings.isJournal(record.body) { self.read(record) }
     }
 
-    /// Whether there is a key, be it expired.
+    /// Whether the record counts as a key, even if it has expired.
     package var isLive: Bool { self.bytes > 0 }
 
     private mutating func read(_ record: ObjectRecord) {
@@ -49,7 +50,7 @@ package struct Footprint: Hashable, Sendable {
         self.kind = version.collectionKind
         guard version.journal != nil else { return }
         self.isLargeCollection = version.isLargeJournal
-        // A tail and the whole journal must come to the same.
+        // A tail must yield the same size as the whole journal.
         let entries = version.value.readableBytes
         let lengthBytes = max(1, (Int.bitWidth - entries.leadingZeroBitCount + 6) / 7)
         self.bytes = UInt32(clamping: record.body.readableBytes - entries - lengthBytes + version.journalBytes)
@@ -58,7 +59,8 @@ package struct Footprint: Hashable, Sendable {
     private mutating func readEnds(_ versions: [Version]) {
         let ends = ([0] + versions.map { $0.expiry?.milliseconds ?? .max }).sorted()
         (self.hasMixedEnds, self.end) = (true, ends[ends.count - 1])
-        // By the rules a key ends with one of its versions, and never comes back.
+        // Under the merge rules, a key expires at the expiry of one of its versions and never returns, so bisection
+        // works.
         var (low, high) = (0, ends.count - 1)
         while low < high {
             let middle = (low + high) / 2

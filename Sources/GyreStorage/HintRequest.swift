@@ -1,26 +1,29 @@
 package import GyreBase
 package import NIOCore
 
-/// Work on hints: records kept here for another node, until that node has them on its own disk (Dynamo §4.6).
+/// A request about hints, which are records stored for another node until that node has them on disk (Dynamo §4.6).
 ///
-/// A hint is a record like that of an object, in a table of its own ordered by target and token, one a target and object:
-/// later records of the same object are merged into it. Hints are durable before they count.
+/// A hint has the same format as an object's record. Hints are in a separate table, ordered by target and token. There
+/// is one hint per target and object, and later records are merged into it. A hint is durable before it is
+/// acknowledged.
 package enum HintRequest: Sendable {
-    /// Merges canonical `Siblings` bytes into the hint for `target`; `at` dates the backlog. Replies: `merged`, `refused`.
+    /// Merges an encoded record into the hint for `target`. `at` is the start time of a new backlog. Replies: `merged`,
+    /// `refused`.
     case keep(target: NodeID, ObjectName, record: ByteBuffer, at: WallTime)
-    /// A fallback coordinates: as `StorageRequest.update`, over the hint. Replies: `updated`, `refused`.
+    /// Like `StorageRequest.update`, applied to the hint when a fallback node coordinates. Replies: `updated`,
+    /// `refused`.
     case update(target: NodeID, ObjectName, Update, at: WallTime)
     /// Looks a hint up. Replies: `record`, `digest`, `absent`, `refused(.corrupt)`.
     case read(target: NodeID, ObjectName, ReadDepth)
-    /// Whole hints for `target` after an object, in storage order, at most `countMax` and, past the first, `bytesMax`
-    /// bytes.
-    /// Replies: `listed`, or `refused(.corrupt)` if the scan meets a damaged block.
+    /// Lists whole hints for `target` in storage order, after the object `after`. The page has at most `countMax`
+    /// hints. It is limited to `bytesMax` bytes, but the first hint always fits. Replies: `listed`, or
+    /// `refused(.corrupt)` if the scan meets a damaged block.
     case list(target: NodeID, after: ObjectName?, countMax: Int, bytesMax: Int)
-    /// Removes a hint whose record still has `digest`; another one stays, since it holds more than was delivered. With nil,
-    /// removes one that cannot be read. Reply: `dropped`.
+    /// Removes a hint if it still has `digest`. A changed hint is kept, because it contains undelivered writes. A nil
+    /// digest removes a corrupt hint. Reply: `dropped`.
     case drop(target: NodeID, ObjectName, digest: RecordDigest?)
 
-    /// Whether the request only looks.
+    /// Whether the request is read-only.
     package var isRead: Bool {
         switch self {
         case .read, .list: true
@@ -39,20 +42,19 @@ package enum HintRequest: Sendable {
     }
 }
 
-/// Where a record lies: among the objects, or among the hints for one node.
+/// The location of a record: either the objects table, or the hints for one node.
 package struct RecordPlace: Hashable, Sendable {
     /// The node that the hint is for; nil for an object.
     package let target: NodeID?
-    /// What the record is about.
     package let name: ObjectName
 
-    /// The place of an object.
+    /// The location of an object.
     package init(_ name: ObjectName) {
         self.target = nil
         self.name = name
     }
 
-    /// The place of a hint.
+    /// The location of a hint.
     package init(_ name: ObjectName, hintFor target: NodeID) {
         self.target = target
         self.name = name
@@ -67,7 +69,7 @@ package struct RecordPlace: Hashable, Sendable {
         }
     }
 
-    /// Makes `buffer` the storage key; its memory is used again.
+    /// Replaces the contents of `buffer` with the storage key, reusing its memory.
     package func setKey(_ buffer: inout ByteBuffer) {
         buffer.clear()
         var writer = ByteWriter(taking: &buffer)
@@ -75,34 +77,33 @@ package struct RecordPlace: Hashable, Sendable {
         buffer = writer.finish()
     }
 
-    /// The bytes of the storage key.
+    /// The length of the storage key.
     package var bytes: Int {
         StorageKey.headBytes + (self.target == nil ? 0 : StorageKey.targetBytes) + self.name.bucket.readableBytes
             + self.name.key.readableBytes
     }
 
-    /// The bytes of key and value when `stored` stands here; zero for nothing and for what cannot be read.
+    /// The size of the storage key and value of `stored`. Zero if the record is absent or corrupt.
     package func bytes(_ stored: StoredRecord) -> Int {
         guard case .present(let record) = stored else { return 0 }
         return self.bytes + RecordFormat.headBytes + record.body.readableBytes
     }
 }
 
-/// How much is kept for one node.
+/// The totals of the hints stored for one node.
 package struct HintBacklog: Hashable, Sendable {
-    /// The most targets that a store keeps hints for.
+    /// The maximum number of nodes for which a store keeps hints.
     package static let targetsMax = 1_024
 
-    /// Whom the hints are for.
+    /// The node that the hints are for.
     package let target: NodeID
-    /// How many there are.
+    /// The number of hints.
     package var count: UInt64
-    /// The bytes of their keys and values.
+    /// The total size of the hints' keys and values.
     package var bytes: UInt64
-    /// When the first of them was kept: no hint here is older.
+    /// When the backlog began. No hint in it is older.
     package var since: WallTime
 
-    /// Joins the parts.
     package init(target: NodeID, count: UInt64 = 0, bytes: UInt64 = 0, since: WallTime = WallTime(milliseconds: 0)) {
         self.target = target
         self.count = count
@@ -111,25 +112,22 @@ package struct HintBacklog: Hashable, Sendable {
     }
 }
 
-/// The backlogs of all targets, sorted by target; kept with the hints in one atomic write, so exact after any crash.
-///
-/// Pure value; one owner.
+/// The hint backlogs of all targets. They are written atomically with the hints, so they are exact after a crash.
 package struct HintTotals: Hashable, Sendable {
-    /// By target, none with a count of zero.
+    /// The non-empty backlogs, sorted by target.
     package private(set) var backlogs: [HintBacklog] = []
 
-    /// None.
     package init() {}
 
     /// Bytes of all hints.
     package var bytes: UInt64 { self.backlogs.reduce(0) { $0 &+ $1.bytes } }
 
-    /// What is kept for `target`.
+    /// The backlog of `target`, which may be empty.
     package subscript(_ target: NodeID) -> HintBacklog {
         self.backlogs.first { $0.target == target } ?? HintBacklog(target: target)
     }
 
-    /// A hint of `old` bytes (nil when there was none) becomes one of `new` bytes (nil when it goes).
+    /// Records that a hint's size changed from `old` to `new` bytes. Nil means that the hint does not exist.
     package mutating func replace(_ target: NodeID, old: Int?, new: Int?, at wall: WallTime) {
         var backlog = self[target]
         if backlog.count == 0 { backlog.since = wall }
@@ -147,7 +145,8 @@ package struct HintTotals: Hashable, Sendable {
         self.backlogs.insert(backlog, at: index)
     }
 
-    /// The body of the totals record: count (4 bytes), then target, count, bytes and since of each, 8 bytes big-endian.
+    /// The encoding: the number of backlogs (4 bytes), then `target`, `count`, `bytes` and `since` of each (8 bytes
+    /// each, big-endian).
     package var body: ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(UInt32(self.backlogs.count))

@@ -2,10 +2,11 @@ import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// The rules for journals. What is held may be a tail as well, where the engine keeps earlier entries apart; then what is to be written is one
-/// too, and if it has siblings, the engine has to ask again with the whole.
+/// The rules for journals. If the engine stores earlier entries separately, the stored record may be a tail, and so is
+/// the record to write. If that result has siblings, the engine must apply the rule again with the whole journal.
 extension RecordRules {
-    /// The journal with a put as its next entry; nil unless it is all that is held, and just as its writer has read it.
+    /// Appends a put to the stored journal. Returns nil unless the journal is the only version and is unchanged since
+    /// the writer read it.
     static func append(_ put: Version, at mark: JournalMark, to siblings: Siblings, _ seen: Seen) -> Version? {
         guard siblings.versions.count == 1, let stored = siblings.versions.first, stored.journal == mark,
             seen.covers(stored.dot), stored.collectionKind == put.collectionKind
@@ -13,7 +14,7 @@ extension RecordRules {
         return put.entry(after: mark)?.joined(behind: stored)
     }
 
-    /// Merges where one of the two sides is a tail; nil where none is.
+    /// Merges two records of which at least one is a tail. Returns nil if neither is.
     static func mergeTails(_ stored: StoredRecord, _ theirs: Siblings, name: ObjectName) -> RecordDecision? {
         guard theirs.hasJournal else { return nil }
         guard case .present(let record) = stored, var mine = self.decoded(record.body) else {
@@ -52,14 +53,14 @@ extension RecordRules {
 }
 
 extension ObjectRecord {
-    /// The same journal with other entries of it.
+    /// A copy of this journal record with `entries` as its value.
     package func with(_ journal: Siblings, entries: ByteBuffer) -> ObjectRecord {
         ObjectRecord(
             body: journal.with(entries: entries).encoded, digest: self.digest, versionCount: 1,
             hasExpiry: self.hasExpiry)
     }
 
-    /// From where on a read wants entries that lie before this tail; nil when it has all that is wanted.
+    /// The offset of the first journal byte that a read needs, if it precedes this tail. Nil if the tail is enough.
     package func startMissing(for depth: ReadDepth) -> Int? {
         switch depth {
         case .digest, .head, .headDigest: return nil

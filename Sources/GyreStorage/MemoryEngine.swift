@@ -2,12 +2,12 @@ package import GyreBase
 import GyreCausality
 import NIOCore
 
-/// A store in memory with the durability of a disk, for the simulator and as the twin of the LevelDB engine in tests.
+/// An in-memory store that models the durability of a disk, for the simulator and for tests against the LevelDB engine.
 ///
-/// Writes are staged and become durable, and visible to reads, at `sync`. A power cut keeps a prefix of the staged batches,
-/// as a log does. `publish` makes them visible without a sync. Deterministic; a value with one owner.
+/// Writes are staged, and `sync` makes them durable and visible to reads. `publish` makes them visible without a sync.
+/// A power failure keeps a prefix of the staged batches, as a log does. The engine is deterministic.
 package struct MemoryEngine: Sendable {
-    /// The records, by place, as value bytes on a disk would be.
+    /// The records, encoded as they would be on disk.
     private var durable: [RecordPlace: ByteBuffer] = [:]
     private var ceiling: UInt64 = 1
     private var members: ByteBuffer?
@@ -31,8 +31,7 @@ package struct MemoryEngine: Sendable {
     private var totals = StoreTotals()
     private var views: [UInt64: MemoryView] = [:]
 
-    /// What was asked since the last `sync`, one entry a batch, and the newest staged record of each place in them; nil
-    /// where a hint was dropped.
+    /// The batches since the last `sync`. `overlay` has the newest staged record of each place (nil if removed).
     private var staged: [Batch] = []
     private var overlay: [RecordPlace: ObjectRecord?] = [:]
     private var stagedTotals = StoreTotals()
@@ -74,21 +73,21 @@ package struct MemoryEngine: Sendable {
         let trees: [ByteBuffer]
     }
 
-    /// What is kept about all records together.
+    /// The totals over all records.
     private struct StoreTotals: Sendable {
         var objects = ObjectCounts()
         var hints = HintTotals()
         var log = LogExtent()
     }
 
-    /// A new, empty store that takes hints up to a limit.
+    /// Creates an empty store that accepts up to `hintBytesMax` bytes of hints.
     package init(hintBytesMax: UInt64 = 1 << 30) { self.hintBytesMax = hintBytesMax }
 
     // MARK: - Requests
 
-    /// Does `batch` in order and appends one reply to each request.
+    /// Executes `batch` in order and appends one reply per request.
     ///
-    /// Replies to writes may be shown to the node only after the next `sync`; replies to reads at once.
+    /// Replies to reads may be delivered at once. Replies to writes must wait for the next `sync`.
     package mutating func stage(_ batch: [StorageRequest], into replies: inout [StorageReply]) {
         var changes = Batch()
         replies.reserveCapacity(replies.count + batch.count)
@@ -141,9 +140,9 @@ package struct MemoryEngine: Sendable {
     /// The number of staged batches that wait for `sync`.
     package var stagedBatches: Int { self.staged.count }
 
-    /// A power cut: of the staged batches the first `count` reached the disk, the rest are gone.
+    /// Simulates a power failure in which only the first `count` staged batches reached the disk.
     ///
-    /// What remains is the store as the next process finds it; `recovered` says what that process learns.
+    /// Afterwards, `recovered` returns the state that the next process reads.
     package mutating func crash(keepingBatches count: Int) {
         self.apply(prefix: min(max(count, 0), self.staged.count))
         self.published.removeAll()
@@ -151,7 +150,7 @@ package struct MemoryEngine: Sendable {
         self.views = [:]
     }
 
-    /// What a node learns from this disk before its first input.
+    /// The state that a node reads from this store at startup.
     package var recovered: RecoveredState {
         var state = RecoveredState(
             counterFloor: self.ceiling, members: self.members, hints: self.totals.hints.backlogs)
@@ -178,7 +177,7 @@ package struct MemoryEngine: Sendable {
 
     // MARK: - For checkers
 
-    /// The durable objects with a sound record or without one, sorted by storage key.
+    /// The durable objects, including corrupt ones, sorted by storage key.
     package var records: [(name: ObjectName, stored: StoredRecord)] {
         self.places(of: nil).map { ($0.name, self.storedRecord($0)) }
     }
@@ -188,17 +187,17 @@ package struct MemoryEngine: Sendable {
         self.places(of: target).map { ($0.name, self.storedRecord($0)) }
     }
 
-    /// What is kept for other nodes and durable, sorted by node.
+    /// The durable hint backlogs, sorted by node.
     package var hintBacklogs: [HintBacklog] { self.totals.hints.backlogs }
 
-    /// What is durable under `name`.
+    /// The durable record of `name`.
     package func storedRecord(_ name: ObjectName) -> StoredRecord { self.storedRecord(RecordPlace(name)) }
 
     /// How many objects are durable, tombstones included.
     package var objectCount: Int { self.durable.keys.count { $0.target == nil } }
 
-    /// Flips one bit of the durable record of `name`, counted from the start and wrapped around its length.
-    /// False when there is none.
+    /// Flips one bit of the durable record of `name`. `bit` is taken modulo the record's length in bits. Returns false
+    /// if there is no such record.
     @discardableResult
     package mutating func corrupt(_ name: ObjectName, bit: UInt64 = 77) -> Bool {
         let place = RecordPlace(name)
@@ -211,18 +210,18 @@ package struct MemoryEngine: Sendable {
         return true
     }
 
-    /// Moves the durable record of one object under the name of another, as a misdirected write would.
+    /// Copies the durable record of one object to the name of another, as a misdirected write would.
     package mutating func misplace(from source: ObjectName, to target: ObjectName) {
         self.durable[RecordPlace(target)] = self.durable[RecordPlace(source)]
     }
 
-    /// What is durable at `place`.
+    /// The durable record at `place`.
     package func storedRecord(_ place: RecordPlace) -> StoredRecord {
         guard let value = self.durable[place] else { return .absent }
         return RecordFormat.read(value, name: place.name)
     }
 
-    /// All places that hold something durable, objects first, each kind in storage order.
+    /// The places of all durable records: objects first and then hints, each in storage order.
     package var allPlaces: [RecordPlace] {
         self.totals.hints.backlogs.reduce(into: self.places(of: nil)) { $0 += self.places(of: $1.target) }
     }
@@ -279,7 +278,7 @@ package struct MemoryEngine: Sendable {
             case .author: changes.author = body
             case .ring: changes.ring = body
             case .presence: changes.presence = body
-            // There is no index to be made up for.
+            // This engine has no endings index to build.
             case .endings: break
             case .bucketLeaves: changes.bucketLeaves = body
             case .strictness: changes.strictness = body
@@ -363,7 +362,8 @@ package struct MemoryEngine: Sendable {
         return RecordRules.read(stored, depth: depth)
     }
 
-    /// Objects of a range; an ordered listing sees what is staged, as it sees all writes before it.
+    /// Lists the objects in a range. An ordered listing includes staged records, because it must see all earlier
+    /// writes.
     private func list(_ range: ObjectRange) -> ObjectPage {
         var places = self.places(of: nil)
         if range.isOrdered {
@@ -386,7 +386,7 @@ package struct MemoryEngine: Sendable {
         return ObjectPage(stored, range.countMax, range.bytesMax, range.shape, overBefore: range.overBefore)
     }
 
-    /// Looks through everything, where a disk has an index. Sees what is staged: its replies are given after the sync.
+    /// Scans all records instead of an index. Staged records are included, because the reply follows the sync.
     private func endings(_ range: EndingRange) -> ObjectPage {
         var found: [(ending: Ending, name: ObjectName, stored: StoredRecord)] = []
         var behind: [(ending: Ending, name: ObjectName)] = []
@@ -447,7 +447,7 @@ package struct MemoryEngine: Sendable {
         return decision.outcome
     }
 
-    /// What the hint at `place` counts for in the backlog; nil when there is none.
+    /// The size that the hint at `place` contributes to the backlog, or nil if there is no hint.
     private func bytes(of place: RecordPlace, _ stored: StoredRecord) -> Int? {
         switch stored {
         case .absent: nil

@@ -2,28 +2,29 @@ package import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// Which objects a listing wants: runs of tokens, from one name on, up to a limit.
+/// A request to list the objects in some token ranges, starting after a name and up to a limit.
 package struct ObjectRange: Sendable {
-    /// The tokens wanted: runs in ascending order that do not overlap.
+    /// The token ranges, which must ascend and not overlap.
     package var runs: [ClosedRange<Token>]
     /// Only objects that come later in storage order.
     package var after: ObjectName?
-    /// The most entries.
+    /// The maximum number of entries.
     package var countMax = 256
-    /// Entries end after this many bytes of names and records; one entry is always returned.
+    /// The page ends after this many bytes of names and records. The first entry always fits.
     package var bytesMax = 1 << 20
-    /// Whether the listing takes its place among the writes: it sees all that were asked for before it and none after.
+    /// Whether the listing is ordered with the writes. It then sees all earlier writes and no later ones.
     package var isOrdered = false
-    /// What is wanted of the records, besides their digests.
+    /// How much of each record to return in addition to its digest.
     package var shape = ListShape.digests
 
-    /// Leaves out objects whose only version has expired by then. A look at many such objects may end before there is any entry.
+    /// Omits objects whose only version has expired by this time. A scan over many such objects may return an empty
+    /// page.
     package var overBefore: WallTime?
 
     /// All objects whose token is in `first...last`.
     package init(first: Token, last: Token) { self.init([first...last]) }
 
-    /// All objects whose token is in one of `runs`, at least one.
+    /// All objects whose token is in one of `runs`, which must not be empty.
     package init(_ runs: [ClosedRange<Token>]) { self.runs = runs }
 }
 
@@ -31,30 +32,28 @@ package struct ObjectRange: Sendable {
 package enum ListShape: Sendable {
     /// Nothing but the digest.
     case digests
-    /// The record without values and clients' metadata: enough to merge with others and to see whether the object lives.
+    /// The record without values and client metadata. This is enough to merge it and to see whether the object is live.
     case heads
-    /// As `heads`, but a short record comes as it is, which spares a look into it.
+    /// Like `heads`, but a short record is returned whole, which avoids decoding it.
     case brief
-    /// All of it.
+    /// The whole record.
     case records
 }
 
 /// One object of a listing.
 package struct ListedObject: Sendable {
-    /// Its name.
     package let name: ObjectName
     /// Its digest; nil when its record is corrupt.
     package let digest: RecordDigest?
-    /// As much of its canonical record as was wanted; empty for `digests`.
+    /// The part of the encoded record that the `ListShape` selects. Empty for `digests`.
     package let record: ByteBuffer
     /// Whether one of its versions has an expiry.
     package let hasExpiry: Bool
-    /// Whether it has a version, expired ones included; so it is taken to be when its record is corrupt.
+    /// Whether the object has a version, even an expired one. A corrupt record counts as live.
     package let isLive: Bool
-    /// What it counts for; only in a listing of `digests`.
+    /// The record's contribution to bucket statistics. Set only in a listing of `digests`.
     package private(set) var footprint = Footprint()
 
-    /// Joins the parts.
     package init(
         name: ObjectName, digest: RecordDigest?, record: ByteBuffer = ByteBuffer(), hasExpiry: Bool = false,
         isLive: Bool = true
@@ -66,7 +65,7 @@ package struct ListedObject: Sendable {
         self.isLive = isLive
     }
 
-    /// What a listing shows of `stored`; nil when nothing is held.
+    /// The listing entry for `stored`. Nil if the record is absent or has expired by `moment`.
     package init?(_ name: ObjectName, _ stored: StoredRecord, _ shape: ListShape, overBefore moment: WallTime? = nil) {
         switch stored {
         case .absent: return nil
@@ -100,20 +99,20 @@ package struct ListedObject: Sendable {
 package struct ObjectPage: Sendable {
     /// The objects.
     package var entries: [ListedObject] = []
-    /// The object of the range that comes next after them; nil when nothing does.
+    /// The first object of the next page, or nil if this is the last page.
     package var next: ObjectName?
-    /// The same in a listing by endings; for `EndingRange.passed` also if it lies behind the range.
+    /// The position of `next` in the endings index. For `EndingRange.passed`, it may also lie beyond the range.
     package var nextEnding: EndingPlace?
-    /// Whether nothing in the range comes after them.
+    /// Whether this is the last page.
     package var isComplete: Bool { self.next == nil }
 
     /// An empty page.
     package init() {}
 
-    /// Objects that one listing looks at for each entry that it may have.
+    /// A listing examines at most this many objects for each entry that it may return.
     private static let lookedFactor = 16
 
-    /// The first of `records`, which are in storage order, up to the limits.
+    /// Fills a page from `records`, which must be in storage order, up to the limits.
     package init(
         _ records: some Sequence<(ObjectName, StoredRecord)>, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape,
         overBefore moment: WallTime? = nil
@@ -134,61 +133,57 @@ package struct ObjectPage: Sendable {
         }
     }
 
-    /// Whether a listing that has looked at so many objects may look at one more.
+    /// Whether a listing that has examined `looked` objects may examine another.
     package static func mayLook(_ looked: Int, _ countMax: Int) -> Bool { looked / Self.lookedFactor < countMax }
 
-    /// Whether one more entry fits behind `bytes` bytes of entries; the first one always does.
+    /// Whether another entry fits in a page that has `bytes` bytes. The first entry always fits.
     package func hasRoom(_ bytes: Int, _ countMax: Int, _ bytesMax: Int) -> Bool {
         self.entries.isEmpty || (self.entries.count < countMax && bytes < bytesMax)
     }
 }
 
-/// What a write did to the record of an object, for whoever keeps sums over records.
+/// The effect of a write on an object's record, for code that maintains totals over records.
 package struct RecordChange: Hashable, Sendable {
-    /// What was there before.
+    /// The record before the write.
     package enum Before: Hashable, Sendable {
-        /// Nothing.
         case absent
         /// A record with this digest.
         case record(RecordDigest)
-        /// A record that could not be read, whose digest nobody knows any more.
+        /// A corrupt record, whose digest is unknown.
         case unreadable
     }
 
-    /// What it did to the key: a record without versions is that of a deleted one.
+    /// Whether the write created or deleted the key. A record without versions is a deleted key.
     package enum Existence: Hashable, Sendable {
-        /// It lives as before, or is as dead.
+        /// The key was neither created nor deleted.
         case same
-        /// It lives now; so it is taken to do where nobody knows what it did before.
+        /// The key is now live, and was absent, deleted or corrupt before.
         case begun
-        /// It is dead now.
+        /// The key was deleted.
         case ended
     }
 
-    /// What it did to the versions.
+    /// The effect of the write on the versions.
     package enum Effect: Hashable, Sendable {
-        /// They may have changed.
+        /// The versions may have changed.
         case write
-        /// They are the same, under another ballot.
+        /// Only the ballot has changed.
         case ballotOnly
         /// A higher ballot has dropped a version without bringing a new one.
         case rollback
     }
 
-    /// What it did to the versions.
     package let effect: Effect
-    /// What was there before.
     package let before: Before
-    /// What became of the key.
     package let existence: Existence
-    /// The digest of what stands there now.
+    /// The digest of the new record.
     package let after: RecordDigest
-    /// What the record counted for, and what it does now.
+    /// The footprints of the old and the new record.
     package var footprints: (old: Footprint, new: Footprint) { (self.old, self.new) }
     private let old: Footprint
     private let new: Footprint
 
-    /// The record `after` in the place of what was `stored`.
+    /// Describes the replacement of `stored` by `after`.
     package init(_ stored: StoredRecord, after: ObjectRecord, effect: Effect = .write) {
         self.effect = effect
         var old = Footprint()

@@ -2,29 +2,29 @@ package import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// One object's record as it is written: the canonical `Siblings` bytes and their digest.
+/// An object's record in its stored form: the canonical encoding of its `Siblings`, and their digest.
 ///
-/// Made only from bytes that were encoded or decoded here, so that what reaches the disk can be read back.
+/// It is built only from bytes that this node has encoded or decoded, so every stored record can be read back.
 package struct ObjectRecord: Sendable {
-    /// The most bytes to which a put may bring a record of several siblings; a single value has the limit of values. Merges are
-    /// never refused: what coordinators added at the same time may be as many times as long as there are of them.
+    /// The size to which a put may grow a record with several siblings. A single value has its own limit. Merges ignore
+    /// this limit, so concurrent coordinators can each contribute this much.
     package static let siblingBytesMax = 9 << 20
-    /// The siblings of a string may always have so many bytes, however long it is, so that a concurrent small write
-    /// does not make a put fail.
+    /// A record may always exceed its longest string by this much, so that a small concurrent write does not make a put
+    /// fail.
     static let besideStringBytesMax = 1 << 20
-    /// A longer record may lie in a file of its own kind, beside the store.
+    /// A longer record may be stored in a separate value file.
     package static let largeBytes = 16 << 10
 
     /// Canonical `Siblings` bytes; possibly a slice.
     package let body: ByteBuffer
     /// The digest of `body` under its name.
     package let digest: RecordDigest
-    /// How many versions it holds; zero for a tombstone.
+    /// The number of versions. Zero for a tombstone.
     package let versionCount: Int
-    /// Whether one of them has an expiry.
+    /// Whether any version has an expiry.
     package let hasExpiry: Bool
 
-    /// Puts together what belongs together.
+    /// The caller must ensure that the other arguments match `body`.
     package init(body: ByteBuffer, digest: RecordDigest, versionCount: Int, hasExpiry: Bool) {
         self.body = body
         self.digest = digest
@@ -35,7 +35,7 @@ package struct ObjectRecord: Sendable {
     /// Whether it counts as a key, and not as a tombstone.
     var isLive: Bool { self.versionCount > 0 && !(self.hasExpiry && Siblings.isEnded(self.body)) }
 
-    /// Whether its only version has expired by `moment`. Of several, none is looked at.
+    /// Whether the record's only version has expired by `moment`. Always false for a record with siblings.
     func isOver(by moment: WallTime) -> Bool {
         self.versionCount == 1 && self.hasExpiry && Siblings.earliestExpiry(of: self.body).map { $0 <= moment } ?? false
     }
@@ -43,18 +43,17 @@ package struct ObjectRecord: Sendable {
 
 /// What a lookup found.
 package enum StoredRecord: Sendable {
-    /// Nothing.
     case absent
-    /// A record whose digest is right.
+    /// A record with a valid digest.
     case present(ObjectRecord)
     /// Bytes that are not a record of that name, or that the disk cannot read.
     case corrupt
 }
 
-/// The value bytes of an object in the store, frozen (docs/internals/storage-format.md):
-/// version byte 0x01, digest (8 bytes, big-endian), canonical `Siblings` bytes.
+/// The stored value of an object: version byte 0x01, digest (8 bytes, big-endian), canonical `Siblings` bytes. The
+/// format is frozen (docs/internals/storage-format.md).
 ///
-/// The digest is seeded with the key's token, so that a sound record under a wrong key is noticed too.
+/// The digest is seeded with the key's token, so a valid record under the wrong key is detected too.
 package enum RecordFormat {
     /// The version byte.
     package static let version: UInt8 = 0x01
@@ -67,14 +66,14 @@ package enum RecordFormat {
         buffer.writeImmutableBuffer(record.body)
     }
 
-    /// Appends those before its body.
+    /// Appends the version byte and the digest.
     package static func writeHead(of record: ObjectRecord, into buffer: inout ByteWriter) {
         buffer.writeInteger(self.version)
         buffer.writeInteger(record.digest.rawValue)
     }
 
-    /// Reads value bytes found under `name`; the body is a slice of them. Verifies version and digest and looks at the
-    /// first bytes of the body only.
+    /// Decodes the value stored under `name`. The record's body is a slice of `value`. Verifies the version byte and
+    /// the digest, but does not validate the whole body.
     package static func read(_ value: ByteBuffer, name: ObjectName) -> StoredRecord {
         var reader = ByteReader(value)
         guard (try? reader.readFixed(as: UInt8.self)) == self.version,
@@ -82,7 +81,7 @@ package enum RecordFormat {
             let body = reader.readSlice(length: reader.readableBytes), let summary = try? Siblings.peek(body),
             digest == Siblings.hash(body, seed: name.token.rawValue)
         else { return .corrupt }
-        // The digest of a journal stands for its mark, and the mark for the entries.
+        // A journal's digest covers only its mark, so verify the entries against the mark.
         if summary.hasJournal, let version = Siblings(journal: body)?.versions.first, version.bytesMissing <= 0,
             version.entries(after: .start) == nil
         {
@@ -95,48 +94,50 @@ package enum RecordFormat {
     }
 }
 
-/// The node's own small records, all in table 0x00 under a key of two bytes: the table and one of these.
+/// The node's own small records. They are in table 0x00, under a two-byte key: the table and the raw value.
 ///
-/// The value is shaped as that of an object; the seed of its digest is the raw value, so that swapped ones are noticed.
+/// Their values have the same layout as an object's. The digest is seeded with the raw value, which detects swapped
+/// records.
 package enum NodeRecord: UInt8, Sendable, CaseIterable {
     // On disk; never renumber. Documents follow at 0x10 + `StorageRequest.Document`.
-    /// Keys and tombstones: 8 bytes each, big-endian.
+    /// The numbers of keys and of tombstones: 8 bytes each, big-endian.
     case counts = 0x01
-    /// The lease's ceiling: 8 bytes, big-endian.
+    /// The ceiling of the dot lease: 8 bytes, big-endian.
     case lease = 0x02
     /// The node that owns the store: 8 bytes, big-endian.
     case owner = 0x03
-    /// What is kept for other nodes, as `HintTotals.body`.
+    /// The hint backlogs, encoded as `HintTotals.body`.
     case hintTotals = 0x04
-    /// How many checkpoints of hash trees are kept, 4 bytes, big-endian; taken away by the first change of an object after them.
+    /// The number of stored Merkle tree checkpoints: 4 bytes, big-endian. The next change to an object deletes this
+    /// record.
     case checkpoint = 0x05
-    /// There while a node runs that does not sync each write, and after it ended in any other way than by a stop: no bytes.
+    /// An empty record that exists while a node runs without syncing each write. Only a clean shutdown deletes it.
     case unsynced = 0x06
-    /// About how many bytes of the store are alive: 8 bytes, big-endian.
+    /// The approximate size of the live data in the store: 8 bytes, big-endian.
     case liveBytes = 0x07
     /// The `LogExtent` of the change log.
     case changes = 0x08
     /// How many changes were not synced when a write began: 8 bytes, big-endian. It is read only from the write-ahead log.
     case unsyncedMarker = 0x09
-    /// The members last known.
+    /// The last known member records.
     case members = 0x11
-    /// What buckets do differently.
+    /// The properties of the buckets.
     case buckets = 0x12
-    /// A lost disk has been made up for: one byte.
+    /// Present once the rebuild of a lost disk has finished: one byte.
     case refilled = 0x13
-    /// The name under which dots are issued, when it is no longer the node's identity: 8 bytes, big-endian.
+    /// The author ID under which dots are issued, if it differs from the node ID: 8 bytes, big-endian.
     case author = 0x14
-    /// Who owns ranges.
+    /// The ring state.
     case ring = 0x15
     /// When the node last took part in its cluster.
     case presence = 0x16
-    /// The index of what is dead or will be is complete: no bytes.
+    /// An empty record that exists once the endings index is complete.
     case endings = 0x17
-    /// In which leaves buckets have keys.
+    /// The Merkle leaves in which each bucket has keys.
     case bucketLeaves = 0x18
-    /// Who may do what.
+    /// The users and their permissions.
     case access = 0x19
-    /// Keys and bytes of buckets.
+    /// The number of keys and bytes in each bucket.
     case usage = 0x1A
     /// The document `regions`.
     case regions = 0x1B
@@ -149,7 +150,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     /// The document `logRuns`.
     case logRuns = 0x1F
 
-    /// Where a document is kept.
+    /// The record that stores `document`.
     package init(_ document: StorageRequest.Document) {
         switch document {
         case .members: self = .members
@@ -173,7 +174,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     /// The storage key.
     package var key: ByteBuffer { ByteBuffer(bytes: [StorageTable.node.rawValue, self.rawValue]) }
 
-    /// The value bytes that keep `body`.
+    /// Encodes `body` as a stored value, with the version byte and the digest.
     package func value(_ body: ByteBuffer) -> ByteBuffer {
         var value = ByteWriter()
         value.writeInteger(RecordFormat.version)
@@ -182,7 +183,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
         return value.finish()
     }
 
-    /// The body inside value bytes; refuses an unknown version and a wrong digest.
+    /// Extracts the body from a stored value. Throws for an unknown version or a wrong digest.
     package func body(_ value: ByteBuffer) throws(DecodeError) -> ByteBuffer {
         var reader = ByteReader(value)
         guard try reader.readFixed(as: UInt8.self) == RecordFormat.version else {
@@ -195,19 +196,18 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// How many objects a store holds, by whether they have siblings.
+/// The numbers of live keys and of tombstones in a store.
 package struct ObjectCounts: Hashable, Sendable {
     /// Objects with at least one sibling.
     package var keys: UInt64 = 0
-    /// Objects with none left, or only end marks and retired ones.
+    /// Objects with no versions, or with only delete markers and retired versions.
     package var tombstones: UInt64 = 0
 
-    /// None of either.
     package init() {}
 
-    /// Counts `record` in place of what was `stored`.
+    /// Updates the counts when `record` replaces `stored`.
     ///
-    /// Nobody knows what a corrupt record was counted as; the one that heals it is taken to be of the same kind.
+    /// How a corrupt record was counted is unknown, so its replacement is assumed to be of the same kind.
     package mutating func replace(_ stored: StoredRecord, with record: ObjectRecord) {
         switch stored {
         case .corrupt: return
@@ -218,7 +218,7 @@ package struct ObjectCounts: Hashable, Sendable {
         if record.isLive { self.keys &+= 1 } else { self.tombstones &+= 1 }
     }
 
-    /// Counts what was `stored` no longer; a corrupt record stays counted, as nobody knows what as.
+    /// Updates the counts when `stored` is removed. A corrupt record stays counted, because its kind is unknown.
     package mutating func remove(_ stored: StoredRecord) {
         guard case .present(let old) = stored else { return }
         if old.isLive { self.keys &-= 1 } else { self.tombstones &-= 1 }

@@ -2,11 +2,11 @@ package import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// What one write to an object comes to.
+/// The result of applying one write to an object's record.
 package struct RecordDecision: Sendable {
-    /// The reply, once the write below is durable.
+    /// The reply to send once `write` is durable.
     package let outcome: StorageOutcome
-    /// The record to write, or nil when what is held stays.
+    /// The record to write, or nil if the stored record is unchanged.
     package let write: ObjectRecord?
 
     /// Writes nothing.
@@ -24,7 +24,7 @@ package struct RecordDecision: Sendable {
 
 /// The rules of reading, updating, merging and healing a record, shared by every engine. Pure functions.
 package enum RecordRules {
-    /// What a read of `depth` answers.
+    /// The reply to a read of `stored` at `depth`.
     package static func read(_ stored: StoredRecord, depth: ReadDepth) -> StorageOutcome {
         switch (stored, depth) {
         case (.absent, _): .absent
@@ -39,10 +39,10 @@ package enum RecordRules {
         }
     }
 
-    /// A coordinator's update of its own record.
+    /// Applies a coordinator's put or delete to its local record.
     ///
-    /// Refused over a corrupt record, since a coordinator that forgot what it stored would name a new value with a context
-    /// that is too narrow. The sibling limit binds only a put that makes matters worse.
+    /// The update is refused if the record is corrupt, because the new version's context would omit dots that the
+    /// coordinator has already issued. The sibling limit applies only to a put that increases the number of siblings.
     package static func update(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
         if let refusal = self.refusal(toExtend: stored, by: update) { return RecordDecision(.refused(refusal)) }
         guard
@@ -57,7 +57,8 @@ package enum RecordRules {
             .updated(body, record.digest, context: context, change: RecordChange(stored, after: record)), write: record)
     }
 
-    /// The record that an update makes of one that was read, which is empty for none; nil where the update is refused.
+    /// The record that results from applying `update` to `read`, or nil if it is refused. An empty `read` is an absent
+    /// record.
     package static func updated(_ read: ByteBuffer, _ update: Update, name: ObjectName) -> ByteBuffer? {
         guard
             case .updated(let record, _, _, _) = self.update(self.storedRecord(read, name), update, name: name).outcome
@@ -67,7 +68,7 @@ package enum RecordRules {
         return record
     }
 
-    /// Whether a replica that has shown `read` can merge `record`, which may be a tail.
+    /// Whether a replica that returned `read` can merge `record`, which may be a tail.
     package static func fits(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> Bool {
         if case .merged = self.merge(self.storedRecord(read, name), record, name: name, heals: false).outcome {
             true
@@ -92,7 +93,7 @@ package enum RecordRules {
                 hasExpiry: summary.hasExpiry))
     }
 
-    /// The same without the short way for the usual put.
+    /// Like `update`, but without the fast path for ordinary puts.
     package static func updateDecoded(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
         guard var siblings = self.siblings(of: stored) else { return RecordDecision(.refused(.corrupt)) }
         let shown: VersionVector
@@ -105,7 +106,7 @@ package enum RecordRules {
             if !isDated { self.date(&version, after: siblings) }
             let marked = proposal == nil ? nil : self.dotToMark(of: version)
             if byRules {
-                // Expired siblings wait for a round, which a key that never rests does not get. A `SET` ends them all anyway.
+                // Garbage collection never removes the expired siblings of a busy key. A `SET` hides them all anyway.
                 if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
                 guard let storedVersion = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
                     if let proposal, !siblings.isEmpty {
@@ -140,7 +141,7 @@ package enum RecordRules {
             }
             siblings.put(version, seen: seen)
             if let proposal { siblings.propose(proposal.ballot, of: proposal.cluster, adding: marked) }
-            // What has expired waits to be collected, and is no sibling that anybody could merge.
+            // Expired versions only await garbage collection, and a client cannot merge them, so they do not count.
             let after = self.liveCount(siblings, at: now)
             if after > Siblings.siblingsMax, after > before, !skipsLimits {
                 return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsMax)))
@@ -150,7 +151,7 @@ package enum RecordRules {
             let before = siblings
             siblings.delete(seen: seen)
             shown = siblings.contextAfterDelete()
-            // Deleting what is not there leaves nothing to keep, and deleting twice changes nothing.
+            // A delete that changes nothing needs no write.
             if siblings == before, case .present(let record) = stored {
                 return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
             }
@@ -192,8 +193,8 @@ package enum RecordRules {
         return RecordDecision(.updated(told, record.digest, context: shown, change: change), write: record)
     }
 
-    /// Dates the version later than everything that is held. The clock of a node may be behind, or have been so when it started; here
-    /// alone it is certain what the new version is put beside.
+    /// Makes the version's timestamp later than those of all stored siblings. The node's clock may be behind, or may
+    /// have been at startup, and only storage knows all siblings for certain.
     private static func date(_ version: inout Version, after siblings: Siblings) {
         var latest: HybridTime?
         for index in siblings.versions.indices { latest = max(latest ?? .zero, siblings.versions[index].time) }
@@ -203,8 +204,9 @@ package enum RecordRules {
             value: version.value)
     }
 
-    /// Takes the versions that expired before `moment` out of a record, and only those that were written since `date` if there is one. Every replica that does so at any time comes to the
-    /// same record, since expiry is part of the version and the context stays.
+    /// Removes the versions that expired before `moment`. If `date` is given, versions written before it are kept.
+    /// Replicas reach the same record whenever they do this, because the expiry is part of the version and the context
+    /// is kept.
     package static func collect(
         _ stored: StoredRecord, expiredBefore moment: WallTime, datedSince date: WallTime? = nil, retires: Bool = false,
         name: ObjectName
@@ -230,9 +232,9 @@ package enum RecordRules {
         }
     }
 
-    /// Merges a replica's record into the one held; with `heals`, also over a corrupt one.
+    /// Merges another replica's record into the stored one. With `heals`, a corrupt stored record is replaced.
     ///
-    /// An empty record (a key never written) teaches nothing and is never stored; it cannot heal.
+    /// An empty record, which stands for a key that was never written, is never stored and cannot heal a corrupt one.
     package static func merge(
         _ stored: StoredRecord, _ incoming: ByteBuffer, name: ObjectName, heals: Bool
     ) -> RecordDecision {
@@ -245,8 +247,8 @@ package enum RecordRules {
         if let decoded, let decision = self.mergeTails(stored, decoded, name: name) { return decision }
         var mine: Siblings?
         if case .present(let record) = stored {
-            // The usual case: all is news to this side and known to the other, whose bytes are stored as they came. The versions
-            // that they replace are not read.
+            // The usual case: the incoming record supersedes the stored one, so its bytes are stored unchanged. The
+            // replaced versions are not decoded.
             if let theirs = decoded, !theirs.versions.isEmpty || theirs.ballots.isEmpty,
                 theirs.replacesAll(ofRecord: record.body)
             {
@@ -276,14 +278,15 @@ package enum RecordRules {
         if self.isUnreadable(merged) {
             return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsDecodedMax)))
         }
-        // Where the other side knows all that is known here, its bytes can be stored as they came.
+        // If the result equals the incoming record, store its bytes without encoding them again.
         let record =
             merged == theirs ? self.record(of: theirs, as: incoming, digest) : self.record(of: merged, name: name)
         let change = RecordChange(stored, after: record, effect: .init(from: old, to: merged))
         return RecordDecision(.merged(record.digest, clash: result.clashed, change: change), write: record)
     }
 
-    /// Heals a corrupt record of which it is still `known` what it was: both together are written in any case.
+    /// Heals a corrupt record whose former contents are still `known`. The merged record is written even if it equals
+    /// `known`.
     package static func restore(_ known: ObjectRecord, _ incoming: ByteBuffer, name: ObjectName) -> RecordDecision {
         let decision = self.merge(.present(known), incoming, name: name, heals: false)
         guard case .merged(let digest, let clash, _) = decision.outcome else { return decision }
@@ -292,8 +295,8 @@ package enum RecordRules {
             .merged(digest, clash: clash, change: RecordChange(.corrupt, after: record)), write: record)
     }
 
-    /// Whether a hint that was delivered with `digest` may go: not when it has learned more since. One that cannot be read may go
-    /// with nil; its target finds what it misses by anti-entropy.
+    /// Whether a hint that was delivered with `digest` may be dropped, which requires that it has not changed since. A
+    /// nil digest drops a corrupt hint, and anti-entropy then repairs its target.
     package static func mayDrop(_ stored: StoredRecord, _ digest: RecordDigest?) -> Bool {
         switch stored {
         case .absent: false
@@ -302,12 +305,12 @@ package enum RecordRules {
         }
     }
 
-    /// How many values are held that have not expired by then.
+    /// The number of versions that have not expired at `now`.
     private static func liveCount(_ siblings: Siblings, at now: WallTime) -> Int {
         siblings.versions.indices.count { siblings.versions[$0].expiry.map { $0 > now } ?? true }
     }
 
-    /// Refuses a put whose siblings make the record longer than it may be, and longer than it was.
+    /// Refuses a put that leaves siblings, exceeds the size limit, and makes the record longer than it was.
     private static func refusal(
         ofSize record: ObjectRecord, _ siblings: Siblings, after stored: StoredRecord, _ update: Update
     )
@@ -324,7 +327,8 @@ package enum RecordRules {
         return .recordTooLarge(limit: bytesMax)
     }
 
-    /// True when no decoder would take the record back. Out of reach of honest nodes; storing it would lose the object.
+    /// Whether the record exceeds the decoder's limits, so that storing it would lose the object. Correct nodes never
+    /// produce such a record.
     private static func isUnreadable(_ siblings: Siblings) -> Bool {
         siblings.versions.count > Siblings.siblingsDecodedMax
             || siblings.context.entries.count > VersionVector.actorsMax

@@ -4,30 +4,29 @@ package import NIOCore
 /// The first byte of every storage key: which table a record belongs to (docs/internals/storage-format.md).
 package enum StorageTable: UInt8, Sendable {
     // On disk; never renumber.
-    /// The node's own records: counts, lease, identity, documents.
+    /// The node's own records: counts, lease, identity and documents.
     case node = 0x00
-    /// One record an object.
+    /// One record per object.
     case objects = 0x01
-    /// One record a target and object: what another node is owed.
+    /// One hint per target node and object.
     case hints = 0x02
-    /// One record a partition: the checkpoint of its hash tree.
+    /// One Merkle tree checkpoint per partition.
     case trees = 0x03
-    /// One record a tombstone and one an object that expires: what is dead or will be, sorted by when.
+    /// The endings index: one entry per tombstone or object with an expiry, sorted by time.
     case endings = 0x04
-    /// One record a large record: where it lies in which file.
+    /// One entry per large record, with its location in a value file.
     case values = 0x05
-    /// One record a run of entries of a journal, which its object no longer has itself.
+    /// One record per run of journal entries that is stored apart from its object.
     case journals = 0x06
-    /// Up to two records a transaction that is not forgotten yet: its entry and its decision.
+    /// Up to two records per transaction until it is forgotten: its prepared entry and its decision.
     case transactions = 0x07
-    /// One record a commit while the change log runs: the names that it changed.
+    /// The change log: one record per commit, with the names that it changed.
     case changes = 0x08
 }
 
-/// Where a record lies in the store: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.
+/// The storage key of a record: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.
 ///
-/// Bytewise order is token order first, so that a partition is one contiguous range; it is the order
-/// that `ObjectName` has.
+/// Keys sort by token first, so a partition is one contiguous range. `ObjectName` has the same order.
 package enum StorageKey {
     /// The bytes before the bucket: table, token, bucket length.
     package static let headBytes = 10
@@ -43,8 +42,8 @@ package enum StorageKey {
         self.writeRest(name, into: &buffer)
     }
 
-    /// Appends the storage key of the hint for `target` about the object `name`: table, target (8 bytes, big-endian), then as
-    /// that of an object.
+    /// Appends the storage key of a hint: table, target (8 bytes, big-endian), then the token, bucket and key as for an
+    /// object.
     package static func writeHint(for target: NodeID, _ name: ObjectName, into buffer: inout ByteWriter) {
         buffer.writeInteger(StorageTable.hints.rawValue)
         buffer.writeInteger(target.rawValue)
@@ -66,7 +65,7 @@ package enum StorageKey {
         return writer.finish()
     }
 
-    /// The least storage key an object with `token` or a later one can have; where a scan of a range starts.
+    /// The storage key at which a scan of the objects from `token` on starts.
     package static func lowerBound(of token: Token) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.objects.rawValue)
@@ -74,15 +73,15 @@ package enum StorageKey {
         return buffer.finish()
     }
 
-    /// Appends the key of the entry that says of the object `name` that it has `ending`: table, ending (8 bytes, big-endian), then as
-    /// that of an object.
+    /// Appends the key of an entry in the endings index: table, ending (8 bytes, big-endian), then the token, bucket
+    /// and key as for an object.
     package static func writeEnding(_ ending: Ending, _ name: ObjectName, into buffer: inout ByteWriter) {
         buffer.writeInteger(StorageTable.endings.rawValue)
         buffer.writeInteger(ending.rawValue)
         self.writeRest(name, into: &buffer)
     }
 
-    /// Where a scan of the objects with `ending` or a later one starts, and with a token, where those from it on do.
+    /// The storage key at which a scan of the endings index starts, given an ending and optionally a token.
     package static func lowerBound(of ending: Ending, from token: Token? = nil) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.endings.rawValue)
@@ -91,8 +90,9 @@ package enum StorageKey {
         return buffer.finish()
     }
 
-    /// The key of the entries of a journal that end at `end`: table, length of the key (2 bytes), then as that of an object, then the end (4 bytes).
-    /// An end that 4 bytes cannot hold is 0xFFFFFFFF and 8 more bytes, which keeps the order.
+    /// The key of the run of journal entries that ends at `end`: table, key length (2 bytes), the token, bucket and key
+    /// as for an object, and `end` (4 bytes). A larger `end` is written as 0xFFFFFFFF and 8 more bytes, which preserves
+    /// the order.
     package static func run(of name: ObjectName, end: Int) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.journals.rawValue)
@@ -103,7 +103,7 @@ package enum StorageKey {
         return buffer.finish()
     }
 
-    /// Where a record of a transaction is kept: table, then the key that the node gives it.
+    /// The storage key of a transaction record: table, then the key that the node chose.
     package static func transaction(_ key: ByteBuffer) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.transactions.rawValue)
@@ -111,7 +111,7 @@ package enum StorageKey {
         return buffer.finish()
     }
 
-    /// Where the checkpoint number `number` of a hash tree is kept: table, number (4 bytes, big-endian).
+    /// The storage key of a Merkle tree checkpoint: table, `number` (4 bytes, big-endian).
     package static func checkpoint(_ number: UInt32) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.trees.rawValue)
@@ -127,7 +127,7 @@ package enum StorageKey {
         return buffer.finish()
     }
 
-    /// Reads the name of an object back; refuses another table, a wrong token, and lengths out of bounds.
+    /// Decodes the storage key of an object. Throws for a wrong table, a wrong token or an invalid length.
     package static func name(from key: ByteBuffer) throws(DecodeError) -> ObjectName {
         var rest = ByteReader(key)
         guard try rest.readFixed(as: UInt8.self) == StorageTable.objects.rawValue else {
@@ -136,7 +136,7 @@ package enum StorageKey {
         return try self.readRest(&rest)
     }
 
-    /// Reads the name of the object that a hint for `target` is about; refuses what `name(from:)` does, and another target.
+    /// Decodes the storage key of a hint for `target`. Throws like `name(from:)`, and also for another target.
     package static func hintName(from key: ByteBuffer, target: NodeID) throws(DecodeError) -> ObjectName {
         var rest = ByteReader(key)
         guard try rest.readFixed(as: UInt8.self) == StorageTable.hints.rawValue,
@@ -145,7 +145,7 @@ package enum StorageKey {
         return try self.readRest(&rest)
     }
 
-    /// Reads what `writeEnding` wrote; refuses what `name(from:)` does.
+    /// Decodes a key written by `writeEnding`. Throws like `name(from:)`.
     package static func ending(from key: ByteBuffer) throws(DecodeError) -> (ending: Ending, name: ObjectName) {
         var rest = ByteReader(key)
         guard try rest.readFixed(as: UInt8.self) == StorageTable.endings.rawValue else {

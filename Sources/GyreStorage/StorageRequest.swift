@@ -2,39 +2,39 @@ package import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// The node's own number for one storage request; the reply carries it back.
+/// Identifies a storage request. The reply carries the same tag.
 package struct StorageTag: Hashable, Sendable {
     /// Chosen by the node, unique among its requests in flight.
     package let rawValue: UInt64
 
-    /// Wraps a number.
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// A 64-bit fingerprint of one object's canonical record; equal records of one key have equal digests.
+/// A 64-bit hash of an object's canonical record. Equal records of one key have equal digests.
 ///
-/// XXH3 of the canonical bytes, seeded with the key's token, and the same number that guards the record on disk.
+/// It is the XXH3 of the canonical bytes, seeded with the key's token. It also serves as the record's checksum on disk.
 package struct RecordDigest: Hashable, Sendable {
-    /// The fingerprint.
     package let rawValue: UInt64
 
-    /// Wraps a fingerprint.
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The fingerprint of `record`, the canonical `Siblings` bytes stored under `name`.
+    /// Computes the digest of `record`, the canonical `Siblings` bytes stored under `name`.
     package init(of record: ByteBuffer, name: ObjectName) {
         self.rawValue = Siblings.hash(record, seed: name.token.rawValue)
     }
 }
 
-/// What a coordinator does to its own record: a client's put or delete.
+/// A client's put or delete, which the coordinator applies to its local record.
 package enum Update: Sendable {
-    /// Adds a version whose dot was never used before; with `ifAbsent`, only where no sibling is held that lives at `now`. What expired
-    /// before `collecting` is taken out with it; nil to leave that to the scrub. Unless it `isDated` by whoever asks for it, a version
-    /// that is not later than all that is held is dated anew. `byRules` where siblings are read as `Heads`.
-    /// With `skipsClientLimits`, the sibling limits for clients do not apply, so that a restore can write a merged record.
-    /// With a `proposal`, the new version is marked and the record gets that ballot.
-    /// With `mayDelegate`, the put is refused if it would add an entry to a long context.
+    /// Adds a version with a new dot.
+    ///
+    /// - `ifAbsent`: the put is refused if any sibling is live at `now`.
+    /// - `collecting`: versions that expired before this time are removed too. If nil, they are left to the scrub.
+    /// - `isDated`: the caller chose the timestamp. Otherwise it is advanced past those of all stored versions.
+    /// - `byRules`: the siblings follow the `lww` merge rules (`Heads`).
+    /// - `skipsClientLimits`: the sibling limits for clients do not apply, so that a restore can write a merged record.
+    /// - `proposal`: the new version is marked, and the record gets this ballot.
+    /// - `mayDelegate`: the put is refused if it would add an entry to a long context.
     case put(
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
         isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false, proposal: WriteProposal? = nil,
@@ -42,9 +42,9 @@ package enum Update: Sendable {
     /// Removes what `seen` covers; issues no dot.
     case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0))
 
-    /// Whether the new version may take over the value that is held, so that the tail of a journal is not enough.
+    /// Whether the new version may reuse the stored value, in which case the tail of a journal is not enough.
     ///
-    /// An increment that meets a string which is not a number keeps that string.
+    /// An increment of a string that is not a number keeps that string.
     package var mayKeepValue: Bool {
         guard case .put(let version, _, _, _, _, _, _, _, _, _) = self else { return false }
         return version.metadata.increment != nil
@@ -57,7 +57,7 @@ package enum ReadDepth: Hashable, Sendable {
     case digest
     /// The whole record.
     case record
-    /// The record; of a journal only the entries behind the mark, and none where that is of another one.
+    /// The record, but for a journal only the entries after the mark. A mark of another journal selects no entries.
     case tail(after: JournalMark)
     /// As `tail(after: .start)`, but a single plain value may be left out, and the digest is then not verified. Such a
     /// record must never be merged, stored or sent to another replica.
@@ -77,50 +77,55 @@ package enum MergeKind: Hashable, Sendable {
     case prepared
 }
 
-/// One thing the node asks of its disk. Every request gets exactly one reply, unless the process dies first.
+/// A request from the node to its storage engine. Each request gets exactly one reply, unless the process dies first.
 ///
-/// Writes take effect in the order of their replies, which is the order in which they were asked for, except that background ones
-/// (`isBackground`) and large ones (`largeBytes`) are overtaken by others, where those are not to the same object. A reply to a write means that it is durable in the sense of the node's `durability`
-/// setting: with `always`, that the bytes were synced. The exception is a merge of the kind `prepared`.
+/// Writes take effect in the order of their replies. This is the order of the requests, except that writes to other
+/// objects may overtake background writes (`isBackground`) and large writes (`largeBytes`).
+///
+/// A reply to a write means that the write is durable, as defined by the node's `durability` setting. With `always`, it
+/// has been synced. The exception is a merge of the kind `prepared`.
 package enum StorageRequest: Sendable {
     /// Looks an object up. Replies: `record`, `digest`, `absent`, `refused(.corrupt)`.
     case read(StorageTag, ObjectName, ReadDepth)
-    /// Reads, applies the update, writes, as one step. Replies: `updated`, `refused`.
+    /// Atomically applies an update to the stored record. Replies: `updated`, `refused`.
     indirect case update(StorageTag, ObjectName, Update)
-    /// Reads, merges canonical `Siblings` bytes from a replica, writes, as one step.
-    /// A record of another region has `receivedAt`, and goes into the change log. Replies: `merged`, `refused`.
+    /// Atomically merges a replica's encoded record into the stored one. A record from another region has `receivedAt`,
+    /// and is added to the change log. Replies: `merged`, `refused`.
     case merge(
         StorageTag, ObjectName, record: ByteBuffer, kind: MergeKind = .foreground, receivedAt: WallTime? = nil,
         check: BallotCheck? = nil)
-    /// As `merge`, but over a record that is corrupt: the old bytes are replaced. Replies: `merged`, `refused`.
+    /// Like `merge`, but replaces the stored record if it is corrupt. Replies: `merged`, `refused`.
     case heal(StorageTag, ObjectName, record: ByteBuffer)
     /// Makes sure that after any crash the dot counter restarts at `ceiling` or above.
     /// Reply: `leased`.
     case lease(StorageTag, ceiling: UInt64)
     /// Replaces a small document kept beside the objects, such as the membership. Reply: `kept`.
     case keep(StorageTag, document: Document, ByteBuffer)
-    /// Writes records of transactions, or with nil removes them, in order and as one step. Reply: `kept`.
+    /// Atomically writes transaction records, in order. A nil value removes the record. Reply: `kept`.
     case transactions(StorageTag, [(key: ByteBuffer, value: ByteBuffer?)])
-    /// Work on the change log. Reply: `changes`.
+    /// Reads or writes the change log. Reply: `changes`.
     indirect case changes(StorageTag, LogRequest)
-    /// Asks for figures. Reply: `figures`.
+    /// Requests the store's statistics. Reply: `figures`.
     case figures(StorageTag)
-    /// Keeps the checkpoints of hash trees, at most one a partition, until the next change of an object. Reply: `kept`.
+    /// Stores at most one Merkle tree checkpoint per partition. The next change to an object invalidates them. Reply:
+    /// `kept`.
     case checkpoint(StorageTag, trees: [ByteBuffer])
-    /// Work on the hints kept for another node; replies as `HintRequest` says.
+    /// Reads or writes the hints for another node. `HintRequest` lists the replies.
     indirect case hint(StorageTag, HintRequest)
     /// Lists objects in storage order. Replies: `listed`, or `refused(.corrupt)` if the scan meets a damaged block.
     indirect case list(StorageTag, ObjectRange)
-    /// Removes the versions that expired before a moment, and were written since a date if there is one, as one step; what they leave is their context, as after a delete.
-    /// With `retires` they stay, retired. Replies: `merged`, `refused`.
+    /// Atomically removes the versions that expired before `expiredBefore`, keeping the context as a delete does.
+    /// Versions written before `datedSince` are kept. With `retires`, versions are retired instead. Replies: `merged`,
+    /// `refused`.
     case collect(StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil, retires: Bool = false)
-    /// Lists objects that are dead or whose time is up, by an index: what lives costs nothing. A request to the writer, whatever it
-    /// looks for: all that the answer shows is synced, with every `durability`. Replies as for `list`, with names and digests.
+    /// Lists tombstones or expired objects from the endings index, without scanning live objects. The writer executes
+    /// this request, so everything in the reply is synced under any `durability`. Replies as for `list`, with names and
+    /// digests.
     indirect case endings(StorageTag, EndingRange)
-    /// Removes objects that this node owns no longer and that their owners have: each only while it has the digest given, or, with
-    /// nil, while it cannot be read. Reply: `removed`.
+    /// Removes objects that this node has handed over to their new owners. Each is removed only if it still has the
+    /// given digest, or is corrupt and the digest is nil. Reply: `removed`.
     indirect case remove(StorageTag, [(name: ObjectName, digest: RecordDigest?)])
-    /// Work on the read-only view with this number. Reply: `viewed`.
+    /// A request to the read-only view with this number. Reply: `viewed`.
     indirect case view(StorageTag, UInt64, ViewRequest)
 
     /// The small documents a node keeps.
@@ -128,37 +133,37 @@ package enum StorageRequest: Sendable {
         // On disk; never renumber.
         /// The members known at the last change, read again at the next start.
         case members = 1
-        /// What buckets do differently, as the node encodes it.
+        /// The properties of the buckets.
         case buckets = 2
-        /// The name under which the node issues dots, when it is no longer its identity: 8 bytes, big-endian.
+        /// The author ID under which the node issues dots, if it differs from the node ID: 8 bytes, big-endian.
         case author = 4
-        /// Who owns ranges, as the node encodes it.
+        /// The ring state.
         case ring = 5
-        /// Written when a lost disk has been made up for.
+        /// Written when the rebuild of a lost disk has finished.
         case refilled = 3
-        /// When the node last took part in its cluster, as the process around the node encodes it.
+        /// When the node last took part in its cluster. The shell encodes this document.
         case presence = 6
-        /// Written when the index that `endings` asks has been made up for a store that older programs wrote.
+        /// Written when the endings index has been built for a store that an older program wrote.
         case endings = 7
-        /// In which leaves buckets have keys, as the node encodes it; true of the partitions whose trees it names.
+        /// The Merkle leaves in which each bucket has keys. Valid only for the partitions whose trees the document
+        /// names.
         case bucketLeaves = 8
-        /// Who may do what, as the node encodes it.
+        /// The users and their permissions.
         case access = 9
-        /// Keys and bytes of buckets, as the node encodes them; true of the partitions whose trees it names.
+        /// The number of keys and bytes in each bucket. Valid only for the partitions whose trees the document names.
         case usage = 10
-        /// The linked regions and how far each has the change log, as the node encodes them.
+        /// The linked regions, and each one's position in the change log.
         case regions = 11
-        /// The owners that have missed writes which no hint covers, as the node encodes them.
+        /// The owners that have missed writes for which no hint exists.
         case missedWrites = 12
         /// The leased ceiling of ballot numbers: 8 bytes, big-endian.
         case ballots = 13
-        /// The `strict-redis` setting and the buckets that are strict, as the node encodes them.
+        /// The `strict-redis` setting and the list of strict buckets.
         case strictness = 14
-        /// The runs of the change log, as the node encodes them.
+        /// The runs of the change log.
         case logRuns = 15
     }
 
-    /// The request's number.
     package var tag: StorageTag {
         switch self {
         case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _, _, _), .heal(let tag, _, _),
@@ -169,7 +174,7 @@ package enum StorageRequest: Sendable {
         }
     }
 
-    /// Whether the request only looks; such requests may overtake others and run on another thread.
+    /// Whether the request is read-only. Such requests may overtake others and run on another thread.
     package var isRead: Bool {
         switch self {
         case .read, .figures, .changes(_, .read), .view: true
@@ -180,8 +185,8 @@ package enum StorageRequest: Sendable {
         }
     }
 
-    /// Whether the request is of work that comes by the hundred and that no client waits for: requests of clients overtake it,
-    /// and it is done in pieces of `pieceMax`.
+    /// Whether the request is bulk work for which no client is waiting. Client requests overtake it, and it is executed
+    /// in batches of weight `pieceMax`.
     package var isBackground: Bool {
         switch self {
         case .merge(_, _, _, let kind, _, _): kind == .background
@@ -191,12 +196,12 @@ package enum StorageRequest: Sendable {
         }
     }
 
-    /// Whether it may be answered before it is synced, whatever the `durability`.
+    /// Whether the request may be answered before it is synced, under any `durability`.
     package var isPreparedMerge: Bool {
         if case .merge(_, _, _, .prepared, _, _) = self { true } else { false }
     }
 
-    /// Whether it is answered from what is on disk, to which writes of the same commit have not come yet.
+    /// Whether the request reads only from disk, and so does not see earlier writes of the same commit.
     package var seesDiskOnly: Bool {
         switch self {
         case .list, .remove, .endings: true
@@ -206,7 +211,7 @@ package enum StorageRequest: Sendable {
         }
     }
 
-    /// About how much work the request is, where a merge is 1.
+    /// The approximate cost of the request, where a merge costs 1.
     package var weight: Int {
         switch self {
         case .remove(_, let objects): objects.count
@@ -227,7 +232,7 @@ package enum StorageRequest: Sendable {
         }
     }
 
-    /// How many bytes of values or records the request brings, about.
+    /// The approximate size of the value or record that the request writes.
     package var writtenBytes: Int {
         switch self {
         case .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _)),
@@ -239,19 +244,19 @@ package enum StorageRequest: Sendable {
         }
     }
 
-    /// From so many bytes on a write is large, and small ones overtake it.
+    /// A write of this size or more is large, and small writes may overtake it.
     package static let largeBytes = 32 << 10
-    /// So many bytes of large writes together, or a single one, go to the disk at once.
+    /// Large writes go to disk in batches of this many bytes. A batch has at least one write.
     package static let largePieceBytes = 1 << 20
 
-    /// Background requests of this weight together, or a single one, are done between two looks at what clients want: some three
-    /// milliseconds on one processor.
+    /// The total weight of the background requests that run between two checks for client requests. A batch has at
+    /// least one request, and takes about three milliseconds on one processor.
     package static let pieceMax = 192
 }
 
-/// Questions about many: asked one by one from another module, each request would be copied.
+/// Queries over a batch. They are defined here because another module would copy each request to inspect it.
 extension [StorageRequest] {
-    /// How many only look.
+    /// The number of read-only requests.
     package var readCount: Int { self.indices.count { self[$0].isRead } }
 
     /// Whether `range` is not empty, and all requests in it are merges that need no sync.
@@ -259,12 +264,12 @@ extension [StorageRequest] {
         !range.isEmpty && range.allSatisfy { self[$0].isPreparedMerge }
     }
 
-    /// Whether all are reads, or none is, and none may be overtaken.
+    /// Whether `isRead` equals `reads` for every request, and none is a background request or a large write.
     package func arePlain(reads: Bool) -> Bool {
         self.allSatisfy { $0.isRead == reads && !$0.isBackground && $0.writtenBytes < StorageRequest.largeBytes }
     }
 
-    /// The tokens of what those in `range` write.
+    /// The tokens of the objects that the requests in `range` write.
     package func writtenTokens(in range: Range<Int>) -> [Token] {
         var tokens: [Token] = []
         tokens.reserveCapacity(range.count)
@@ -273,39 +278,41 @@ extension [StorageRequest] {
     }
 }
 
-/// Why storage did not do what was asked; nothing was changed.
+/// Why storage refused a request. A refused request changes nothing.
 package enum StorageRefusal: Hashable, Sendable {
-    /// The record on disk fails its checksum or cannot be decoded; other replicas have it.
+    /// The stored record fails its checksum or cannot be decoded. It must be recovered from other replicas.
     case corrupt
     /// The bytes to merge are not a canonical record.
     case malformed
-    /// The object already has a live sibling and the put asked for none, or it is not the journal that the put appends to.
+    /// The put has `ifAbsent`, but the object has a live sibling.
     case exists
-    /// The put appends to a journal that no longer ends where its writer saw it end.
+    /// The put appends to a journal that has changed since its writer read it.
     case journalChanged
-    /// The tail to merge does not go on from what is held, which is a journal up to this mark, or none.
+    /// The tail to merge does not continue the stored journal, which ends at this mark (`start` if there is none).
     case behind(JournalMark)
-    /// The dot of the put is covered by the context held: somebody forged a context. Another coordinator can do it.
+    /// The stored context already covers the put's dot, so a context was forged. Another coordinator can accept the
+    /// put.
     case dotCovered
     /// The put would add an entry to this long context, which another coordinator may be able to avoid.
     case longContext(VersionVector)
-    /// An open transaction appends to the record, which has to stay as it is until then.
+    /// An open transaction appends to the record, which must not change until the transaction ends.
     case prepared
     /// The put has a ballot that is too low, or it is a plain `SET` and the record has an unmarked version.
     case outbid
     /// The record to merge has a lower ballot than this owner has promised.
     case promised
-    /// The proposal has a lower ballot than the stored record, whose context may or may not cover the proposed versions.
+    /// The proposal has a lower ballot than the stored record. `wasSeen` tells whether the stored context covers a
+    /// proposed version.
     case superseded(wasSeen: Bool)
     /// One more sibling would exceed the limit for new client data.
     case tooManySiblings(limit: Int)
     /// Several siblings would make the record longer than `limit` bytes.
     case recordTooLarge(limit: Int)
-    /// The hints kept here have reached their limit, in bytes; none is ever dropped to make room.
+    /// The stored hints have reached their size limit. Hints are never dropped to make room.
     case hintsFull(bytesMax: UInt64)
 }
 
-/// Figures of one store, for `gyre status` and metrics.
+/// The statistics of one store, for `gyre status` and metrics.
 package struct StorageFigures: Hashable, Sendable {
     /// Objects with at least one sibling.
     package var keys: UInt64 = 0
@@ -317,50 +324,49 @@ package struct StorageFigures: Hashable, Sendable {
     package var corruptRecords: UInt64 = 0
     /// Whether a file of the store was found damaged since the start. Healing its records does not repair the file.
     package var isDamaged = false
-    /// Group commits since the start, and the writes in them.
+    /// The number of group commits since startup.
     package var commits: UInt64 = 0
     /// Writes in all group commits since the start.
     package var committedWrites: UInt64 = 0
-    /// Bloom filter questions asked since the start.
+    /// The number of Bloom filter lookups since startup.
     package var filterChecks: UInt64 = 0
-    /// Bloom filter questions answered "not here".
+    /// The number of Bloom filter lookups that reported the key as absent.
     package var filterNegatives: UInt64 = 0
-    /// What is kept for other nodes, sorted by node; only nodes for which something is.
+    /// The non-empty hint backlogs, sorted by node.
     package var hints: [HintBacklog] = []
 
-    /// All zero.
     package init() {}
 }
 
-/// What became of one request.
+/// The result of one storage request.
 package enum StorageOutcome: Sendable {
     /// The whole record, as canonical `Siblings` bytes.
     case record(ByteBuffer, RecordDigest)
-    /// The digest of the record held.
+    /// The digest of the stored record.
     case digest(RecordDigest)
-    /// Nothing is held under that name, not even a tombstone.
+    /// No record exists under that name, not even a tombstone.
     case absent
-    /// The update is durable; this is the record that now stands, of a journal perhaps a tail, and the context its writer may be told: it covers no
-    /// sibling that the writer was not shown.
+    /// The update is durable. The payload is the new record, which may be only the tail of a journal. `context` is safe
+    /// to return to the writer, because it covers no sibling that the writer has not seen.
     case updated(ByteBuffer, RecordDigest, context: VersionVector, change: RecordChange?)
-    /// The merge is durable; `clash` when one dot was found with two values (a broken invariant to report).
+    /// The merge is durable. `clash` means that one dot had two values, a broken invariant that must be reported.
     case merged(RecordDigest, clash: Bool, change: RecordChange?)
     /// Objects or hints in storage order.
     case listed(ObjectPage)
-    /// The hint is gone, and that is durable; not `wasDropped` when there was none, or when it has learned more since and stays.
-    /// `backlog` is what is left for its target.
+    /// The drop is durable. `wasDropped` is false if the hint did not exist, or was kept because it had changed.
+    /// `backlog` describes the target's remaining hints.
     case dropped(backlog: HintBacklog, wasDropped: Bool)
-    /// By place in the request: whether the object is gone, and that is durable.
+    /// For each object in the request, whether it was durably removed.
     case removed([Bool])
     /// The lease is durable.
     case leased(ceiling: UInt64)
     /// The document is durable.
     case kept
-    /// The change log as it stands, and what was read of it.
+    /// The current extent of the change log, and any entries that were read.
     indirect case changes(LogPage)
-    /// The figures asked for.
+    /// The store's statistics.
     case figures(StorageFigures)
-    /// The answer about a view.
+    /// The reply to a view request.
     indirect case viewed(ViewOutcome)
     /// Nothing was changed.
     case refused(StorageRefusal)
@@ -368,19 +374,17 @@ package enum StorageOutcome: Sendable {
 
 /// The answer to one request.
 package struct StorageReply: Sendable {
-    /// The request's number.
+    /// The tag of the request.
     package let tag: StorageTag
-    /// What became of it.
     package let outcome: StorageOutcome
 
-    /// Joins the two.
     package init(tag: StorageTag, outcome: StorageOutcome) {
         self.tag = tag
         self.outcome = outcome
     }
 }
 
-/// What a node learns from its disk before its first input.
+/// The state that a node reads from its disk at startup.
 package struct RecoveredState: Sendable {
     /// Every dot this node ever issued has a counter below this one.
     package var counterFloor: UInt64
@@ -416,28 +420,28 @@ package struct RecoveredState: Sendable {
     package var logRuns: ByteBuffer?
     /// The change log.
     package var changes = LogExtent()
-    /// Whether the last life may have sent writes to other nodes that this disk does not have.
+    /// Whether the previous process may have sent writes to other nodes that this disk does not have.
     package var mayHaveForgotten = false
     /// Whether the document `refilled` is there.
     package var isRefilled = false
-    /// Whether the index of what is dead or will be is complete. In a store of an older program it becomes so by ordered listings of
-    /// all objects; whoever has made them keeps the document `endings`.
+    /// Whether the endings index is complete. In a store from an older program, ordered listings of all objects build
+    /// the index. The node then writes the document `endings`.
     package var hasEndings = true
     /// Whether there are objects or tombstones.
     package var holdsObjects = false
-    /// Checkpoints of hash trees, when no object was changed after them.
+    /// The Merkle tree checkpoints. Empty if an object changed after they were written.
     package var trees: [ByteBuffer] = []
     /// The records of transactions, sorted by key.
     package var transactions: [(key: ByteBuffer, value: ByteBuffer)] = []
 
-    /// Reads the document `author`; nil for anything that is none.
+    /// Decodes the document `author`. Returns nil if it is malformed.
     package static func author(from body: ByteBuffer) -> NodeID? {
         guard body.readableBytes == 8, let value = body.getInteger(at: body.readerIndex, as: UInt64.self), value != 0
         else { return nil }
         return NodeID(rawValue: value)
     }
 
-    /// What a new directory holds.
+    /// The default arguments describe a new data directory.
     package init(
         counterFloor: UInt64 = 1, members: ByteBuffer? = nil, buckets: ByteBuffer? = nil, hints: [HintBacklog] = []
     ) {
@@ -448,11 +452,10 @@ package struct RecoveredState: Sendable {
     }
 }
 
-/// The disk no longer does what it is told: the process must stop acknowledging and exit.
+/// A fatal disk error. The process must stop acknowledging writes and exit.
 package struct StorageFailure: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What was being done, and what the system answered, for a person.
+    /// A human-readable description of the failed operation and the system's error.
     package let description: String
 
-    /// Wraps the explanation.
     package init(_ description: String) { self.description = description }
 }

@@ -1,9 +1,10 @@
 package import GyreBase
 package import NIOCore
 
-/// Work on a read-only view of the store, from which a backup is copied (docs/internals/backups.md).
+/// A request to a read-only view of the store, from which a backup is copied (docs/internals/backups.md).
 ///
-/// A view contains every write that was answered before it was opened, and never changes. It ends with the process.
+/// A view contains every write that was answered before it was opened, and never changes. It does not survive a
+/// restart.
 package enum ViewRequest: Sendable {
     /// Opens the view. Reply: `open`, or `closed` if the store cannot be read.
     case open
@@ -11,8 +12,8 @@ package enum ViewRequest: Sendable {
     case close
     /// Lists objects or hints in storage order. Reply: `page`.
     case list(ViewRange)
-    /// Reads the first of these objects, until their records have `bytesMax` bytes. Reply: `page`, with an empty record
-    /// for an object that is absent or corrupt.
+    /// Reads these objects in order until their records total `bytesMax` bytes. Reply: `page`, with an empty record for
+    /// an object that is absent or corrupt.
     case read([ObjectName], bytesMax: Int)
     /// Finds the partitions that have objects. Reply: `partitions`.
     case storedPartitions(partitionCount: Int)
@@ -34,7 +35,7 @@ package struct ViewRange: Sendable {
     package var after: ObjectName?
     /// Whether the entries have their records, and not only their digests.
     package var wantsRecords = false
-    /// The most entries.
+    /// The maximum number of entries.
     package var countMax = 256
     /// The page ends after this many bytes of names and records.
     package var bytesMax = 1 << 20
@@ -56,9 +57,9 @@ package struct ViewRange: Sendable {
 package struct ViewPage: Sendable {
     /// The entries of a listing all have a digest, because corrupt records are left out.
     package private(set) var entries: [ListedObject] = []
-    /// The bytes of their names and records.
+    /// The total size of the entries' names and records.
     package private(set) var bytes = 0
-    /// Whether nothing that was asked for comes after them.
+    /// Whether this is the last page.
     package var isComplete = true
     /// The names whose records are corrupt.
     package private(set) var corruptNames: [ObjectName] = []
@@ -116,7 +117,7 @@ package struct ViewPartitions: Sendable {
     package var hasLostBlocks = false
     private let shift: UInt64
 
-    /// No partitions, of a ring whose `partitionCount` is a power of two.
+    /// Creates an empty set. `partitionCount` must be a power of two.
     package init(partitionCount: Int) {
         precondition(partitionCount > 1 && partitionCount.nonzeroBitCount == 1, "\(partitionCount) partitions")
         self.shift = UInt64(64 - partitionCount.trailingZeroBitCount)
@@ -140,7 +141,7 @@ package enum ViewOutcome: Sendable {
     case closed
     /// Objects or hints.
     case page(ViewPage)
-    /// Where objects or hints are.
+    /// The partitions that contain objects or hints.
     case partitions(ViewPartitions)
     /// Records of transactions, and whether no further ones follow.
     case transactions([(key: ByteBuffer, value: ByteBuffer)], isComplete: Bool)
