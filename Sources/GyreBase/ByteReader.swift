@@ -1,12 +1,12 @@
 public import NIOCore
 
-/// Reads the fields of bytes from outside, front to back.
+/// Reads fields sequentially from untrusted bytes.
 ///
-/// Decoders take one of these and not a `ByteBuffer`, because every integer read from that costs a check of its storage for
-/// overlapping access, and a put reads about a hundred. A value with one owner; slices share the storage they come from.
+/// Decoders use this type because `ByteBuffer` checks for overlapping access on every integer read, and a put reads
+/// about a hundred integers. A reader has a single owner. Slices share the storage of the source buffer.
 @usableFromInline
 package struct ByteReader {
-    /// Keeps the memory behind `bytes` alive and unchanged: a storage with two owners is copied before it is written.
+    /// Keeps the memory behind `bytes` alive. Copy-on-write also keeps it unchanged.
     @usableFromInline let source: ByteBuffer
     @usableFromInline var bytes: UnsafeRawBufferPointer
     @usableFromInline var offset = 0
@@ -18,7 +18,7 @@ package struct ByteReader {
         self.bytes = buffer.withUnsafeReadableBytesWithStorageManagement { bytes, _ in bytes }
     }
 
-    /// The bytes not read yet.
+    /// The number of unread bytes.
     @inlinable
     package var readableBytes: Int { self.bytes.count - self.offset }
 
@@ -73,7 +73,7 @@ package struct ByteReader {
         }
     }
 
-    /// Reads that many bytes as a slice; nil, and nothing is read, when there are fewer.
+    /// Reads `length` bytes as a slice. If fewer remain, returns nil and consumes nothing.
     package mutating func readSlice(length: Int) -> ByteBuffer? {
         guard length >= 0, length <= self.readableBytes else { return nil }
         defer { self.offset += length }
@@ -86,7 +86,7 @@ package struct ByteReader {
         return self.slice(ofLast: count)
     }
 
-    /// Passes over what `writeCounted` wrote and says how many bytes it counts; refuses more than `bytesMax`.
+    /// Skips a field written by `writeCounted` and returns its length. Throws if the length exceeds `bytesMax`.
     @inlinable
     package mutating func skipCounted(bytesMax: Int) throws(DecodeError) -> Int {
         let length = try self.readVarint()
@@ -113,12 +113,12 @@ package struct ByteReader {
         return text
     }
 
-    /// Leaves out what comes after the next `count` bytes, of which there are as many at least.
+    /// Truncates the input after the next `count` bytes. At least that many must remain.
     package mutating func end(after count: Int) {
         self.bytes = UnsafeRawBufferPointer(rebasing: self.bytes[..<(self.offset + count)])
     }
 
-    /// The hash of all that was not read yet, under `seed`.
+    /// The hash of the unread bytes, with `seed`.
     package func xxh3OfRest(seed: UInt64) -> UInt64 {
         StableHash.xxh3(UnsafeRawBufferPointer(rebasing: self.bytes[self.offset...]), seed: seed)
     }
@@ -128,7 +128,7 @@ package struct ByteReader {
         StableHash.xxh3(UnsafeRawBufferPointer(rebasing: self.bytes[self.offset - count..<self.offset]), seed: seed)
     }
 
-    /// Refuses bytes that are left over.
+    /// Throws if unread bytes remain.
     @inlinable
     package func requireEnd() throws(DecodeError) {
         guard self.readableBytes == 0 else { throw .trailing(bytes: self.readableBytes) }

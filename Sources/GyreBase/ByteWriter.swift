@@ -1,14 +1,14 @@
 package import NIOCore
 
-/// Appends fields to a buffer.
+/// Appends fields to a buffer, which grows as needed. `finish` returns the result.
 ///
-/// Encoders take one of these and not a `ByteBuffer`, because every integer written to that costs a check for a second owner,
-/// one for room and one for overlapping access. Grows like the buffer; what was written is there once `finish` gives it back.
+/// Encoders use this type because `ByteBuffer` checks uniqueness, capacity and overlapping access on every integer
+/// write.
 @usableFromInline
 package struct ByteWriter: ~Copyable {
-    /// Has no other owner, and is touched by nobody else, as long as this value lives.
+    /// The writer has exclusive access to this buffer's storage for its whole lifetime.
     private var buffer: ByteBuffer
-    /// All of the memory behind `buffer`, by its indices.
+    /// The entire storage of `buffer`, addressed by the same indices.
     @usableFromInline var memory: UnsafeMutableRawBufferPointer
     /// Where the next byte goes, as an index of the buffer.
     @usableFromInline package internal(set) var writerIndex: Int
@@ -18,14 +18,14 @@ package struct ByteWriter: ~Copyable {
     /// Shorter buffers are always copied.
     private static var partBytesMin: Int { 256 << 10 }
 
-    /// Begins with nothing, and room for so many bytes.
+    /// Creates an empty writer with room for `capacity` bytes.
     package init(capacity: Int = 64) {
         self.buffer = ByteBufferAllocator().buffer(capacity: capacity)
         self.writerIndex = 0
         self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
     }
 
-    /// Takes `buffer` away from its owner and goes on at its end.
+    /// Takes over the contents of `buffer`, leaving it empty, and appends to them.
     package init(taking buffer: inout ByteBuffer) {
         self.buffer = ByteBuffer()
         swap(&self.buffer, &buffer)
@@ -33,7 +33,7 @@ package struct ByteWriter: ~Copyable {
         self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
     }
 
-    /// The buffer with all that was written.
+    /// Returns the buffer with everything that was written.
     package consuming func finish() -> ByteBuffer {
         self.buffer.moveWriterIndex(to: self.writerIndex)
         return self.buffer
@@ -78,7 +78,7 @@ package struct ByteWriter: ~Copyable {
         self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
     }
 
-    /// Takes back what was written from `index` on.
+    /// Discards the bytes written at and after `index`.
     package mutating func moveWriterIndex(to index: Int) {
         precondition(
             index >= self.buffer.readerIndex && index <= self.writerIndex, "back, and not before the beginning")
@@ -117,7 +117,7 @@ package struct ByteWriter: ~Copyable {
         self.writerIndex += 8
     }
 
-    /// Writes 64 bits, big-endian, over those at `index`, which were appended before.
+    /// Overwrites the eight bytes at `index`, which must already be written, with a big-endian value.
     package mutating func setInteger(_ value: UInt64, at index: Int) {
         precondition(index >= self.buffer.readerIndex && index + 8 <= self.writerIndex, "over what was appended")
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: index, as: UInt64.self)
@@ -157,7 +157,7 @@ package struct ByteWriter: ~Copyable {
         self.writeImmutableBuffer(bytes)
     }
 
-    /// Appends the length of the UTF-8 form of `text` as a varint, then that form.
+    /// Appends the UTF-8 length of `text` as a varint, then the UTF-8 bytes.
     package mutating func writeCounted(_ text: String) {
         var text = text
         text.withUTF8 { bytes in

@@ -1,6 +1,6 @@
-/// Why bytes from outside (client, peer, disk) could not be read as what they claim to be.
+/// Why bytes from a client, a peer or the disk could not be decoded.
 ///
-/// Typed and without allocation, because a decoder may throw it a million times a second.
+/// Throwing this error does not allocate, because a decoder may throw it a million times a second.
 @usableFromInline
 package enum DecodeError: Error, Equatable, Sendable {
     /// The bytes end before the value does.
@@ -11,14 +11,13 @@ package enum DecodeError: Error, Equatable, Sendable {
     case tooLong(bytes: UInt64, bytesMax: UInt64)
     /// A count above its limit.
     case tooMany(count: UInt64, countMax: UInt64)
-    /// A field with a value that is not one of its kind; `field` names it.
+    /// The field named `field` has an invalid value.
     case invalid(field: StaticString)
     /// Bytes left over after the value.
     case trailing(bytes: Int)
     /// A checksum that does not match.
     case checksumMismatch
 
-    /// Equal when the case and its numbers are.
     @usableFromInline package static func == (a: DecodeError, b: DecodeError) -> Bool {
         switch (a, b) {
         case (.truncated, .truncated), (.malformedInteger, .malformedInteger): true

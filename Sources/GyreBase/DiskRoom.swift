@@ -6,29 +6,28 @@ package enum DiskNeed: UInt8, Comparable, Sendable {
     case addition = 0
     /// It may grow a little, but clients need it to consume data, as with `XREADGROUP` and `EXPIRE`.
     case update = 1
-    /// It only takes members out of a collection.
+    /// It only removes members from a collection.
     case removal = 2
 
-    /// The lesser one is refused sooner.
+    /// A lower need is refused earlier as the disk fills.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// How much room is left on the disk of a node, and what follows from it. Pure value.
+/// The free space on a node's disk, and the writes that it permits.
 ///
-/// A disk that is full to the last byte can neither delete nor compact. So a reserve is kept: one part for compaction, and a working
-/// part for the writes that lead to free space.
+/// A completely full disk can neither delete nor compact. The node therefore keeps a reserve, with one part for
+/// compaction and a working part for writes that free space.
 package struct DiskRoom: Hashable, Sendable {
     /// LevelDB makes no table smaller than 1 MiB.
     private static let tableBytesRange: ClosedRange<UInt64> = 1 << 20...8 << 20
     private static let workingBytesRange: ClosedRange<UInt64> = 16 << 20...128 << 20
     private static let scantBytesMost: UInt64 = 20 << 30
 
-    /// What a process without rights of its own can still write.
+    /// The space available to an unprivileged process.
     package let freeBytes: UInt64
-    /// The whole file system.
+    /// The size of the file system.
     package let sizeBytes: UInt64
 
-    /// Joins the two.
     package init(freeBytes: UInt64, sizeBytes: UInt64) {
         self.freeBytes = freeBytes
         self.sizeBytes = sizeBytes
@@ -45,27 +44,29 @@ package struct DiskRoom: Hashable, Sendable {
         min(Self.clamp(self.sizeBytes / 16, to: Self.workingBytesRange), self.sizeBytes / 8)
     }
 
-    /// Both parts: 48 MiB of a disk of 128 MiB, and 328 MiB from 4 GiB on.
+    /// The total reserve: 48 MiB on a disk of 128 MiB, and 328 MiB on disks of 4 GiB or more.
     package var reserveBytes: UInt64 { self.compactionBytes + self.workingBytes }
 
-    /// Whether somebody should see to it: less than 15 % and less than 20 GiB are left, long before anything is refused.
+    /// Whether to warn the operator: less than 15% and less than 20 GiB are free, or the reserve is in use. The warning
+    /// normally comes long before any write is refused.
     package var isScant: Bool {
         self.freeBytes < max(self.reserveBytes, min(self.sizeBytes / 100 * 15, Self.scantBytesMost))
     }
 
-    /// Whether the disk is full, so that puts of clients are refused; once they are, until there is a quarter more than the reserve.
+    /// Whether the disk is so full that client puts are refused. If they are `already` refused, they resume only when
+    /// the free space reaches 1.25 times the reserve.
     package func refusesPuts(already: Bool) -> Bool {
         self.freeBytes < (already ? self.reserveBytes / 4 * 5 : self.reserveBytes)
     }
 
-    /// Whether a node with this full disk coordinates a write of so many bytes.
+    /// Whether a node whose disk is full may still coordinate a write of `bytes` bytes.
     package func coordinates(_ need: DiskNeed, bytes: Int) -> Bool {
         need != .addition && self.takesCopy(need, bytes: bytes)
     }
 
-    /// Whether this full disk takes so many bytes that another node has coordinated.
+    /// Whether a full disk still accepts a write of `bytes` bytes from another coordinator.
     package func takesCopy(_ need: DiskNeed, bytes: Int) -> Bool {
-        // A collection that is written whole is on the disk twice for a moment, and so are the records of a transaction.
+        // A rewritten collection briefly exists twice on disk, as do the records of a transaction.
         let fits = bytes <= self.freeBytes / 2
         return switch need {
         case .addition: self.freeBytes >= self.compactionBytes + self.workingBytes / 2

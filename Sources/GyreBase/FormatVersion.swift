@@ -5,10 +5,9 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
     /// The number, 1 or more.
     @usableFromInline package let rawValue: UInt16
 
-    /// Wraps a number, which may be that of a later program.
+    /// Accepts any number, including formats that are newer than this program.
     package init(rawValue: UInt16) { self.rawValue = rawValue }
 
-    /// The number.
     @usableFromInline package var description: String { String(self.rawValue) }
 
     /// Older first.

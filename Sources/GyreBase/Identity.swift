@@ -6,7 +6,6 @@ package struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The position, 0 to 2^64 − 1, clockwise.
     @usableFromInline package let rawValue: UInt64
 
-    /// Wraps a position.
     @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
@@ -18,15 +17,14 @@ package struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// Who a node is, for as long as its data directory lives; never its address.
+/// The identity of a node. It lasts as long as the data directory, and does not depend on the node's address.
 ///
-/// Drawn at random when a data directory is created, never zero. Pure value; safe from any thread.
+/// It is chosen at random when the data directory is created, and is never zero. Safe to use from any thread.
 @usableFromInline
 package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The identity, 1 to 2^64 − 1.
     @usableFromInline package let rawValue: UInt64
 
-    /// Wraps an identity.
     @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
@@ -39,7 +37,7 @@ package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Sixteen hexadecimal digits.
     @usableFromInline package var description: String { hexadecimal(self.rawValue) }
 
-    /// Numerical order: the tie-break every node agrees on.
+    /// Numerical order, which all nodes use to break ties.
     @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }

@@ -6,12 +6,11 @@ package struct Instant: Hashable, Comparable, Sendable {
     /// Nanoseconds since the start; never negative in practice, but signed so that subtraction is safe.
     @usableFromInline package let nanoseconds: Int64
 
-    /// The start.
+    /// The time at which the process or the simulation started.
     package static let start = Instant(nanoseconds: 0)
     /// Later than every instant that a clock shows.
     package static let distantFuture = Instant(nanoseconds: .max)
 
-    /// Wraps a reading of the clock.
     @inlinable
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
@@ -43,10 +42,8 @@ package struct TimeSpan: Hashable, Comparable, Sendable {
     /// The length; may be negative.
     @usableFromInline package let nanoseconds: Int64
 
-    /// No time at all.
     package static let zero = TimeSpan(nanoseconds: 0)
 
-    /// Wraps a count of nanoseconds.
     @inlinable
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
@@ -70,7 +67,7 @@ package struct TimeSpan: Hashable, Comparable, Sendable {
     /// Whole milliseconds, rounded towards zero.
     @inlinable
     package var wholeMilliseconds: Int64 { self.nanoseconds / 1_000_000 }
-    /// Seconds, for people and metrics only.
+    /// The length in seconds. Use it only for display and metrics.
     package var seconds: Double { Double(self.nanoseconds) / 1e9 }
 
     /// Shorter first.
@@ -78,15 +75,15 @@ package struct TimeSpan: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { a.nanoseconds < b.nanoseconds }
 }
 
-/// What a clock on the wall shows: milliseconds since 1970-01-01T00:00Z.
+/// Wall-clock time, in milliseconds since 1970-01-01T00:00Z.
 ///
-/// Wall clocks never decide what is kept (architecture, idea 4); they date values and end their lives (TTL).
+/// Wall clocks never determine which write replaces which (docs/ARCHITECTURE.md). They provide timestamps and expiry
+/// times (TTL).
 @usableFromInline
 package struct WallTime: Hashable, Comparable, Sendable {
     /// Milliseconds since the epoch.
     @usableFromInline package let milliseconds: UInt64
 
-    /// Wraps a reading.
     @inlinable
     package init(milliseconds: UInt64) { self.milliseconds = milliseconds }
 
@@ -95,14 +92,13 @@ package struct WallTime: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { a.milliseconds < b.milliseconds }
 }
 
-/// Both clocks, read once per input by whoever owns them.
+/// A reading of the monotonic and wall clocks. The shell takes one for each input.
 package struct Now: Hashable, Sendable {
-    /// The monotonic clock: deadlines, probes, hedges.
+    /// The monotonic time, used for deadlines, probes and hedged requests.
     package let instant: Instant
-    /// The wall clock: hybrid time and expiry only.
+    /// The wall-clock time, used only for hybrid time and expiry.
     package let wall: WallTime
 
-    /// A reading of both clocks.
     package init(instant: Instant, wall: WallTime) {
         self.instant = instant
         self.wall = wall

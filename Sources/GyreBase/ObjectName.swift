@@ -16,9 +16,10 @@ package enum ObjectNameError: Error, Equatable, Sendable, CustomStringConvertibl
     }
 }
 
-/// What a client calls an object, `(bucket, key)`, with the token both hash to.
+/// The bucket and key of an object, and the token to which they hash.
 ///
-/// Both parts are opaque bytes, never empty. Pure value; safe from any thread; slices share their storage.
+/// Both parts are opaque, non-empty bytes, and may share storage with the buffer that they were sliced from. Safe to
+/// use from any thread.
 @usableFromInline
 package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConvertible {
     /// A bucket's name is 1 to this many bytes long (its length is one byte in a storage key).
@@ -26,7 +27,8 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     /// A key is 1 to this many bytes long.
     package static let keyBytesMax = 4_096
 
-    /// In a box, since a request copies its name dozens of times and seldom looks at more than the token.
+    /// The bucket and key are boxed, because a request copies its name dozens of times and usually reads only the
+    /// token.
     @usableFromInline
     final class Parts: Sendable {
         @usableFromInline let bucket: ByteBuffer
@@ -42,7 +44,7 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     /// The key's bytes.
     @inlinable
     package var key: ByteBuffer { self.parts.key }
-    /// Where the object lies in the token space; derived from the other two.
+    /// The object's position on the ring, derived from the bucket and key.
     @usableFromInline package let token: Token
 
     /// Checks both lengths and computes the token.
@@ -57,7 +59,7 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
         self.token = Token(bucket: bucket, key: key)
     }
 
-    /// For reports of tests and the simulator.
+    /// Used in test and simulator reports.
     @usableFromInline package var debugDescription: String { "\([self.bucket, self.key].map { String(buffer: $0) })" }
 
     /// Equal names have equal tokens, so the token alone is hashed.
@@ -78,9 +80,9 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
         a.token == b.token && (a.parts === b.parts || a.key == b.key && a.bucket == b.bucket)
     }
 
-    /// Storage order: token, then the bucket's length, the bucket's bytes, the key's bytes.
+    /// Storage order: by token, bucket length, bucket bytes and key bytes.
     ///
-    /// This is the bytewise order of storage keys, so what a store lists in its own order is sorted by `<`.
+    /// This equals the bytewise order of storage keys, so a storage engine lists names in ascending order.
     @usableFromInline package static func < (a: Self, b: Self) -> Bool {
         if a.token != b.token { return a.token < b.token }
         if a.bucket.readableBytes != b.bucket.readableBytes { return a.bucket.readableBytes < b.bucket.readableBytes }
@@ -90,7 +92,7 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
         return a.key.readableBytesView.lexicographicallyPrecedes(b.key.readableBytesView)
     }
 
-    /// The shape on the wire: counted bucket, counted key. The token is computed again by the reader.
+    /// Writes the bucket and the key, each with a length prefix. The decoder recomputes the token.
     package func encode(into buffer: inout ByteWriter) {
         buffer.writeCounted(self.bucket)
         buffer.writeCounted(self.key)

@@ -1,13 +1,13 @@
-/// Counts whole numbers in buckets whose upper bounds are powers of two: bucket `e` holds those in (2^(e-1), 2^e]; with their sum.
+/// A histogram of integers and their sum. Bucket `e` counts the values in (2^(e-1), 2^e].
 ///
-/// Counting costs two additions and never allocates once made. Pure value; one owner counts, copies may be read anywhere.
+/// Recording a value costs two additions and does not allocate. One owner records values, and copies may be read on any
+/// thread.
 package struct PowerHistogram: Hashable, Sendable {
-    /// How many are in each bucket; 65 of them.
+    /// The count in each of the 65 buckets.
     package private(set) var counts = [UInt64](repeating: 0, count: 65)
-    /// The sum of all, wrapping.
+    /// The sum of all recorded values. It wraps on overflow.
     package private(set) var sum: UInt64 = 0
 
-    /// Empty.
     package init() {}
 
     /// Whether nothing was counted.
@@ -19,14 +19,14 @@ package struct PowerHistogram: Hashable, Sendable {
         self.sum &+= value
     }
 
-    /// Counts `count` numbers of at most 2^`exponent`, which together are `sum`.
+    /// Adds `count` values, whose total is `sum`, to the bucket with the upper bound 2^`exponent`.
     package mutating func add(count: UInt64, exponent: Int, sum: UInt64) {
         precondition((0...64).contains(exponent), "no bucket \(exponent)")
         self.counts[exponent] &+= count
         self.sum &+= sum
     }
 
-    /// What was counted here and not yet in `earlier`, an older copy of the same histogram.
+    /// The values recorded since `earlier`, which must be an older copy of this histogram.
     package func since(_ earlier: PowerHistogram) -> PowerHistogram {
         var difference = PowerHistogram()
         for index in self.counts.indices { difference.counts[index] = self.counts[index] &- earlier.counts[index] }
@@ -34,7 +34,7 @@ package struct PowerHistogram: Hashable, Sendable {
         return difference
     }
 
-    /// Forgets everything.
+    /// Sets all counts and the sum to zero.
     package mutating func reset() {
         for index in self.counts.indices { self.counts[index] = 0 }
         self.sum = 0

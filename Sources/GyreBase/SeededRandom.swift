@@ -1,10 +1,10 @@
-/// The only source of randomness inside the pure core: equal seed, equal sequence, on every machine.
+/// The only source of randomness in the pure core. The same seed gives the same sequence on every machine.
 ///
-/// SplitMix64 (Steele, Lea, Flood, OOPSLA 2014). Not for secrets. A value; not shared between threads.
+/// The algorithm is SplitMix64 (Steele, Lea, Flood, OOPSLA 2014). Do not use it for secrets, or share it between
+/// threads.
 package struct SeededRandom: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
-    /// Starts the sequence that belongs to `seed`.
     package init(seed: UInt64) { self.state = seed }
 
     /// The next 64 bits.
@@ -13,7 +13,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         return SeededRandom.mixed(self.state)
     }
 
-    /// A generator for one concern, named by `label`; further draws from `self` do not shift its sequence.
+    /// Derives an independent generator for the purpose `label`. Later draws from `self` do not affect it.
     package func split(_ label: StaticString) -> SeededRandom {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         label.withUTF8Buffer { bytes in
@@ -22,7 +22,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         return SeededRandom(seed: SeededRandom.mixed(self.state ^ SeededRandom.mixed(hash)))
     }
 
-    /// A generator for the `index`-th of several equals (disks, clocks, clients).
+    /// Derives a generator for item `index` of a group, such as the disks, clocks or clients.
     package func split(_ label: StaticString, index: UInt64) -> SeededRandom {
         SeededRandom(seed: SeededRandom.mixed(self.split(label).state &+ SeededRandom.mixed(index &+ 1)))
     }
@@ -40,7 +40,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         return range.lowerBound &+ Int64(bitPattern: self.below(width + 1))
     }
 
-    /// True `numerator` times out of `denominator` (a ratio of integers, so that no float reaches the core).
+    /// Returns true with probability `numerator` / `denominator`. Integers keep floating point out of the core.
     package mutating func chance(_ numerator: UInt64, in denominator: UInt64) -> Bool {
         self.below(denominator) < numerator
     }

@@ -1,9 +1,9 @@
 internal import CXXHash
 package import NIOCore
 
-/// XXH3 with 64 bits: the one hash of Gyre, equal on every machine and in every version.
+/// The 64-bit XXH3 hash, which gives the same result on every machine and in every version of Gyre.
 ///
-/// Used for tokens, record checksums, frame checksums, digests and Bloom filters. Not cryptographic.
+/// It is used for tokens, record checksums, frame checksums, digests and Bloom filters. It is not cryptographic.
 package enum StableHash {
     /// The hash of `bytes` under `seed`.
     package static func xxh3(_ bytes: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
@@ -33,7 +33,7 @@ package enum StableHash {
 }
 
 extension Token {
-    /// Where `(bucket, key)` lies: XXH3 of the key, seeded with XXH3 of the bucket.
+    /// Computes the token of an object: XXH3 of the key, seeded with XXH3 of the bucket.
     package init(bucket: ByteBuffer, key: ByteBuffer) {
         self.init(rawValue: StableHash.xxh3(key, seed: StableHash.xxh3(bucket)))
     }
@@ -63,11 +63,11 @@ package final class RunningHash {
     package var value: UInt64 { gyre_xxh3_64_get(self.state) }
 }
 
-/// XXH128 of a file that comes in pieces, so that people can check it with `xxh128sum`. Confined to whoever made it.
+/// The incremental XXH128 hash of a file, which users can verify with `xxh128sum`. Confined to the thread that created
+/// it.
 package final class FileHash {
     private let state: UnsafeMutableRawPointer
 
-    /// Of nothing yet.
     package init() {
         guard let state = gyre_xxh128_begin() else { preconditionFailure("no memory") }
         self.state = state
@@ -75,7 +75,7 @@ package final class FileHash {
 
     deinit { gyre_xxh128_free(self.state) }
 
-    /// Goes on with `bytes`.
+    /// Appends `bytes` to the input.
     package func add(_ bytes: UnsafeRawBufferPointer) { gyre_xxh128_add(self.state, bytes.baseAddress, bytes.count) }
 
     /// The hash of all bytes so far, as 32 digits.

@@ -1,21 +1,21 @@
-/// Which trace a request belongs to and which span of it asks: what a W3C `traceparent` says, in 25 bytes.
+/// The trace and parent span of a request: the contents of a W3C `traceparent` header, in 25 bytes.
 ///
-/// Opaque to everything but the shell: the core carries it from a request to the messages that follow from it. Pure value.
-/// Neither the trace nor the span is zero.
+/// Only the shell interprets it. The core copies it from a request to the resulting messages. Neither the trace ID nor
+/// the span ID is zero.
 package struct TraceContext: Hashable, Sendable {
     /// Bytes of the encoded form.
     package static let bytes = 25
 
     /// The upper half of the trace's 128 bits.
     package let traceHigh: UInt64
-    /// The lower half.
+    /// The lower half of the trace ID.
     package let traceLow: UInt64
-    /// The span that asks; spans that follow have it as their parent.
+    /// The ID of the calling span, which is the parent of the spans that the request creates.
     package let span: UInt64
-    /// The flags of the W3C format, those unknown today included.
+    /// The W3C trace flags, including unknown ones.
     package let flags: UInt8
 
-    /// Joins the parts; nil when trace or span is zero, which means none.
+    /// Returns nil if the trace ID or the span ID is zero, which means that it is absent.
     package init?(traceHigh: UInt64, traceLow: UInt64, span: UInt64, flags: UInt8) {
         guard traceHigh | traceLow != 0, span != 0 else { return nil }
         self.traceHigh = traceHigh
@@ -24,7 +24,7 @@ package struct TraceContext: Hashable, Sendable {
         self.flags = flags
     }
 
-    /// Whether somebody wants the spans of this trace to be kept.
+    /// Whether the caller asked for the spans of this trace to be recorded.
     package var isSampled: Bool { self.flags & 1 == 1 }
 
     /// Appends trace, span and flags, 25 bytes.
