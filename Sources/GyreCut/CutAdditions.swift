@@ -14,7 +14,7 @@ package struct CutAdditions: Sendable {
         case ask(NodeID, ViewQuestion)
         /// Merge these records into the backup.
         case merge([NamedRecord])
-        /// Nothing is left.
+        /// All records have been returned.
         case done
     }
 
@@ -37,12 +37,12 @@ package struct CutAdditions: Sendable {
         fileprivate var entry: NamedRecord
         /// Whether it is the tail of a journal, which must be applied to the record in a view.
         fileprivate var isTail: Bool
-        /// The views that have not been tried for that.
+        /// The nodes whose views have not been asked for that base record yet.
         fileprivate var sources: ArraySlice<NodeID>
 
         init(_ entry: NamedRecord, sources: [NodeID]) {
             self.entry = entry
-            // A record that cannot be decoded fits nothing, and so is reported as lost.
+            // Treat an undecodable record as a tail. It matches no base record, and so is reported as lost.
             self.isTail = (try? Siblings(encoded: entry.record))?.hasTail ?? true
             self.sources = sources[...]
         }
@@ -64,7 +64,7 @@ package struct CutAdditions: Sendable {
     private var pending: Pending?
     private var batch: [NamedRecord] = []
     private var batchBytes = 0
-    /// Whether a record is missing for another reason than the failure of a view.
+    /// Whether a record is missing for a reason other than a failed view.
     private(set) var hasLostRecords = false
 
     init(partition: Int, tokens: ClosedRange<Token>, prepared: [Prepared], streams: [Stream]) {
@@ -100,7 +100,7 @@ package struct CutAdditions: Sendable {
         return .merge(records)
     }
 
-    /// Takes in the answer to the last `ask`; nil if the view has failed.
+    /// Handles the answer to the last `ask`. Pass nil if the view has failed.
     package mutating func take(_ answer: ExchangeAnswer?) {
         switch self.pending {
         case .page(let index)?: self.takePage(answer, ofStream: index)

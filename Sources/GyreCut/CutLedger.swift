@@ -5,9 +5,8 @@ package import GyreMessages
 /// What a backup knows about its cut: which views can be read, what must be added to the owners' records, and whether
 /// the result is consistent (docs/internals/backups.md).
 package struct CutLedger: Sendable {
-    /// The cut.
     package let report: CutReport
-    /// How its tokens are divided.
+    /// The division of the token space into partitions.
     package let shape: MerkleShape
     /// The views that have not failed.
     private var views: [NodeID: UInt64] = [:]
@@ -16,7 +15,7 @@ package struct CutLedger: Sendable {
     private var damagedNodes: Set<NodeID> = []
     /// By partition: the prepared records of committed transactions.
     private var prepared: [Int: [CutAdditions.Prepared]] = [:]
-    /// By partition: where hints are, and records on nodes that do not own them.
+    /// By partition: the sources of hints, and of records on nodes that are not owners.
     private var streams: [Int: [CutAdditions.Stream]] = [:]
     private var unresolvedCount = 0
     private var hasLostAdditions = false
@@ -38,16 +37,17 @@ package struct CutLedger: Sendable {
     /// The number of a node's view; nil if the node is absent.
     package func view(of node: NodeID) -> UInt64? { self.views[node] }
 
-    /// A view could not be read. Its node counts as down from now on.
+    /// Records that a view could not be read. Its node counts as down from now on.
     package mutating func noteFailure(of node: NodeID) {
         self.views[node] = nil
         self.absentNodes.insert(node)
     }
 
-    /// A view has a record that cannot be read. Its other records are still used.
+    /// Records that a view has an unreadable record. Its other records are still used.
     package mutating func noteDamage(at node: NodeID) { self.damagedNodes.insert(node) }
 
-    /// Takes in the surveys of all views, and resolves the open transactions. A view without a complete survey has failed.
+    /// Processes the surveys of all views, and resolves the open transactions. A view without a complete survey counts
+    /// as failed.
     package mutating func resolve(_ surveys: [ViewSurvey]) {
         let complete = surveys.filter { $0.question == nil }.sorted { $0.node < $1.node }
         let surveyed = Set(complete.map(\.node))
@@ -109,7 +109,7 @@ package struct CutLedger: Sendable {
             partition: partition, tokens: self.shape.tokens(of: partition), prepared: prepared, streams: streams)
     }
 
-    /// The additions of a partition have been read.
+    /// Records that the additions of a partition have been read.
     package mutating func finish(_ additions: CutAdditions) {
         if additions.hasLostRecords { self.hasLostAdditions = true }
     }

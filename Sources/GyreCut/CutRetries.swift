@@ -16,7 +16,8 @@ package struct CutRetries: Sendable {
     /// The limit for holding replies is raised after this many late attempts.
     private static let quickAttempts = 3
     private static let lateAttemptsMax = 10
-    /// How many other coordinators are tried if one has reached no majority, and how many if it has missed W nodes.
+    /// How many other coordinators to try. Attempts that reach no majority and attempts that miss W nodes each have
+    /// this limit.
     private static let replacementsMax = 2
     private static let busyWaitMax = TimeSpan.seconds(90)
     private static let ringWaitMax = TimeSpan.seconds(600)
@@ -33,13 +34,12 @@ package struct CutRetries: Sendable {
     /// When an attempt last found the ring changing.
     private var ringChangedAt = TimeSpan.zero
 
-    /// Before the first attempt.
     package init() {}
 
     /// The request for the next attempt.
     package var request: CutRequest { .take(limitMilliseconds: self.limitMilliseconds, excluded: self.excluded) }
 
-    /// Takes in the result of an attempt. `elapsed` is the time since the first one began, and `responsive` are the
+    /// Decides what to do after an attempt. `elapsed` is the time since the first attempt began. `responsive` lists the
     /// members that the backup itself can reach.
     package mutating func judge(
         _ report: CutReport, memberCount: Int, responsive: [NodeID], elapsed: TimeSpan

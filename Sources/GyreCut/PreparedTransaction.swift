@@ -25,12 +25,12 @@ struct PreparedTransaction {
         case .decision(let parties, _, let accepted, let outcome):
             self.deciders = parties.deciders
             if let accepted, accepted.ballot >= self.highest?.ballot ?? .zero { self.highest = accepted }
-            // A late recovery of a forgotten commit finds `abort`, which changes nothing.
+            // A late recovery of a forgotten commit reports `abort`, which must not override the commit.
             if let outcome, self.learned != .commit { self.learned = outcome }
         }
     }
 
-    /// Resolves the transaction as a recovery would that has the promises of the nodes in `surveyed`.
+    /// Resolves the transaction as a recovery would if it had promises from the nodes in `surveyed`.
     func resolution(surveyed: Set<NodeID>) -> Resolution {
         if let learned = self.learned { return learned == .commit ? .commit : .abort }
         guard self.deciders.count(where: { surveyed.contains($0) }) * 2 > self.deciders.count else { return .unknown }

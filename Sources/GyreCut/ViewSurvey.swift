@@ -14,10 +14,9 @@ package struct ViewSurvey: Sendable {
     private(set) var hintedPartitions: [(target: NodeID, partitions: [UInt32])] = []
     private(set) var isDamaged = false
 
-    /// Nothing is read yet.
     package init(of node: NodeID) { self.node = node }
 
-    /// Takes in the answer to `question`. Returns false if it is invalid, in which case the view cannot be used.
+    /// Handles the answer to `question`. Returns false if it is invalid, in which case the view cannot be used.
     package mutating func take(_ response: CutResponse) -> Bool {
         switch (self.question, response) {
         case (.transactions(let after)?, .transactions(let page, let isComplete)):
