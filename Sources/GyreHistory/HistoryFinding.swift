@@ -9,14 +9,14 @@ package struct HistoryFinding: Sendable {
         case undecided
     }
 
-    /// The most operations that a finding shows of each kind: completed ones, unknown ones and older writes.
+    /// The maximum number of operations that a finding shows of each kind: completed, unknown, and older writes.
     package static let shownOperationsMax = 12
 
     package let kind: Kind
     package let keys: [String]
     /// The first operation, in the order of the replies, that the search could not explain.
     package let blocked: HistoryOperation
-    /// The operations that are closest to the blocked one, and that one, in the order in which they began.
+    /// The blocked operation and the operations closest to it, sorted by start time.
     package let excerpt: [HistoryOperation]
 
     /// If `anchor` is given, the operations that ended before it began are not needed to show the violation.

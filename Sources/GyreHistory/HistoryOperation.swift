@@ -14,7 +14,7 @@ package struct HistoryOperation: Equatable, Sendable {
         case unknown(isFenced: Bool)
     }
 
-    /// The nodes through which a write that changes nothing, such as a `DEL` that returns 0, fences an operation.
+    /// Selects the nodes on which a no-op write, such as a `DEL` that returns 0, fences an operation.
     package enum NoOpFence: Hashable, Sendable {
         case noNode
         /// A plain `SET` leaves no promise, so only the node that received it knows that it has failed.

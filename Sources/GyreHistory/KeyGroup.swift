@@ -29,7 +29,7 @@ struct KeyGroup {
         }
     }
 
-    /// The history as it was known at `instant`. If it has no valid order, neither has the whole history.
+    /// The history as it was known at `instant`. If it has no valid order, the whole history has none either.
     func truncated(at instant: Instant) -> KeyGroup {
         let operations = self.operations.filter { $0.began <= instant }.map { operation in
             operation.ended > instant ? operation.withUnknownOutcome : operation

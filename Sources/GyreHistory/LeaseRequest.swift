@@ -13,7 +13,7 @@ package struct LeaseRequest: Sendable {
         case exists
     }
 
-    /// All clients move to a new key at this interval, which keeps the unknown outcomes of each key few.
+    /// All clients move to a new key at this interval, which limits the number of unknown outcomes per key.
     private static let keyInterval = TimeSpan.seconds(8)
 
     let kind: Kind

@@ -14,7 +14,7 @@ struct SearchPlan {
         let steps: [Step]
         let results: [HistoryResult]
         let writtenKeys: [String]
-        /// The operations that can be ordered next while this is the first completed operation that is not ordered.
+        /// The operations that can be ordered next when this is the earliest completed operation not yet ordered.
         var candidates: [Int] = []
         /// The numbers of the unknown operations that cannot take effect after this operation.
         var fences = BitSet()
