@@ -3,29 +3,30 @@ import GyreMessages
 
 /// Why this node compares partitions with other owners.
 enum ExchangePurpose: Hashable {
-    /// In turn, all the time; nobody asks for it.
+    /// The periodic background comparison.
     case round
-    /// An operator wants it.
+    /// A repair that an operator has requested.
     case repair(RepairRequest)
     /// The peer has missed writes that no hint covers.
     case missedWrites
-    /// Buckets are switching to strict keys; by the number of the plan.
+    /// Buckets are switching to strict keys. `number` identifies the plan.
     case strictSwitch(number: UInt64)
     /// This node has forgotten its promises, and fetches the records that were proposed under them.
     case openFloor(plan: UInt64)
-    /// The disk of this node was lost and is filled again.
+    /// This node has lost its disk and is rebuilding it.
     case rebuild
-    /// A change of the ring gives this node partitions; by the number of the plan, as a later plan needs comparisons of its own.
+    /// A ring change assigns partitions to this node. The plan number is included because each new plan needs its own
+    /// comparisons.
     case ringChange(plan: UInt64)
-    /// This node owns the partition no longer and only sends what it has, to the owners of that generation.
+    /// This node no longer owns the partition. It only sends its records to the owners in that ring generation.
     case handover(generation: UInt64)
-    /// The peer is of that other region. What differs is left to the link.
+    /// The peer belongs to the given remote region. The region link transfers the differences.
     case region(UInt64, isDue: Bool)
 
-    /// That region, if so.
+    /// The peer's region; nil unless this is a comparison between regions.
     var region: UInt64? { if case .region(let region, _) = self { region } else { nil } }
 
-    /// Whether a node that is behind or a guarantee depends on it, so that it is tried until it succeeds.
+    /// Whether the comparison is retried until it succeeds, because an incomplete replica or a guarantee depends on it.
     var isVital: Bool {
         switch self {
         case .rebuild, .ringChange, .strictSwitch, .openFloor: true
@@ -33,10 +34,9 @@ enum ExchangePurpose: Hashable {
         }
     }
 
-    /// Whether it fetches what a change of the ring gives this node.
     var isRingChange: Bool { if case .ringChange = self { true } else { false } }
 
-    /// Whether it fails unless the peer has stored all that was sent.
+    /// Whether the comparison fails unless the peer has stored every record that was sent.
     var needsFullDelivery: Bool {
         switch self {
         case .repair, .missedWrites, .strictSwitch: true
@@ -44,50 +44,52 @@ enum ExchangePurpose: Hashable {
         }
     }
 
-    /// Whether it is for an open floor.
+    /// Whether the comparison is needed to close an open floor (`OpenFloor`).
     var closesFloor: Bool { if case .openFloor = self { true } else { false } }
 
-    /// Whether it only sends.
+    /// Whether this node only sends records and fetches none.
     var isHandover: Bool { if case .handover = self { true } else { false } }
 
-    /// What an operator has asked for, if that is why.
+    /// The operator's request; nil unless this is a repair.
     var repair: RepairRequest? { if case .repair(let request) = self { request } else { nil } }
 }
 
-/// Comparisons that this node leads, one after another: its part of a repair, or all of its own rebuild or of a change of the ring.
+/// A queue of comparisons that this node leads, for example for its part of a repair, its rebuild or a ring change.
 struct ComparisonPlan {
-    /// How often a repair repeats a comparison that has left records out, which gives locks and heals five seconds.
+    /// The maximum number of times that a repair repeats a comparison that skipped records. This allows five seconds
+    /// for locks to be released and corrupt records to be healed.
     static let repeatsMax = 25
     static let retryPause = TimeSpan.milliseconds(200)
 
     let purpose: ExchangePurpose
-    /// Who wants to hear how far it is.
+    /// The node that receives progress reports.
     let coordinator: NodeID
-    /// Comparisons not begun yet, last first.
+    /// The comparisons that have not begun. The next one is at the end of the array.
     var pairs: [(partition: Int, peer: NodeID)]
-    /// How often comparisons were repeated because they left records out, by partition and peer.
+    /// How often each comparison was repeated because it skipped records, by partition and peer.
     var repeats: [Int: [NodeID: Int]] = [:]
-    /// Comparisons under way.
+    /// The number of comparisons in flight.
     var active = 0
     var counts = RepairCounts()
-    /// Whether what the node's rebuild brings back counts as this repair's too.
+    /// Whether this repair's counts include the keys that the node's rebuild restores.
     var countsRebuild = false
-    /// Trees that are still being built are waited for until then.
+    /// The deadline for retrying postponed comparisons, for example while a Merkle tree is being built.
     let retryUntil: Instant
-    /// Nodes that cannot be reached are waited for until then.
+    /// The deadline for waiting for unreachable peers.
     var absenceUntil = Instant.start
-    /// Nothing is begun before this, after a tree was found unbuilt.
+    /// The earliest time for the next comparison after one was postponed.
     var retryAt = Instant.start
-    /// When the coordinator is told next.
+    /// When the next progress report is due.
     var reportAt = Instant.start
 
-    /// Whether nothing is left to do.
     var isOver: Bool { self.pairs.isEmpty && self.active == 0 }
 
-    /// Orders the comparisons of each partition with its `waiting` owners, last first.
+    /// Orders the comparisons of each partition with its `waiting` owners. The first to run is at the end of the
+    /// result.
     ///
     /// Every partition is compared with one owner before any is compared with a second, which then usually has nothing
-    /// new. At the same time, both would send everything. The first comparisons are spread over all owners.
+    /// new. If both comparisons ran concurrently, both owners would send everything. The first comparisons are spread
+    /// over all owners.
     static func pairs(_ waiting: [Int: [NodeID]], ownersMost: Int) -> [(partition: Int, peer: NodeID)] {
         let partitions = waiting.sorted { $0.key < $1.key }
         var pairs: [(partition: Int, peer: NodeID)] = []
@@ -112,29 +114,28 @@ struct ComparisonPlan {
     }
 }
 
-/// A repair as the node knows it that it was started on.
+/// The state of a repair on its coordinator, the node on which it was started.
 struct RepairRun {
-    /// The most repairs remembered.
+    /// The maximum number of repairs that a node remembers.
     static let runsMax = 16
-    /// A node that says nothing for so long is asked again: it may have been restarted, or its last words were lost.
+    /// The start request is resent to a node that has been silent for this long. The node may have restarted, or its
+    /// final report may have been lost.
     static let reminderInterval = TimeSpan.seconds(2)
-    /// A node that cannot be reached is waited for as long as it takes to notice that one is back: people start a repair right
-    /// after they have started the node that needs it.
+    /// How long a repair waits for an unreachable node. This is long enough to detect that a node is back, because
+    /// operators often start a repair right after starting the node that needs it.
     static let absence = TimeSpan.seconds(3)
 
     let request: RepairRequest
-    /// One node's part as it was last heard of.
+    /// The last known progress of one node.
     struct Part {
         let node: NodeID
         var counts = RepairCounts()
         var isOver = false
-        /// When the node last said something about it, or was asked to begin.
+        /// When the node last reported progress or was asked to begin.
         var heardAt: Instant
     }
 
-    /// All parts.
     var parts: [Part]
-    /// When it was started.
     let began: Instant
 
     /// When the last part ended or was given up. It is meaningful only once the repair is over.
@@ -142,7 +143,7 @@ struct RepairRun {
         self.parts.map { $0.isOver ? $0.heardAt : $0.heardAt.advanced(by: Self.absence) }.max() ?? self.began
     }
 
-    /// All parts together.
+    /// The sum of the counts of all parts.
     var counts: RepairCounts {
         self.parts.reduce(into: RepairCounts()) { $0.add($1.counts) }
     }

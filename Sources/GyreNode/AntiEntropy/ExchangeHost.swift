@@ -12,7 +12,7 @@ protocol ExchangeHost: NodeContext, ~Copyable {
 
     /// Sends a message to a node of any region.
     mutating func say(_ node: NodeID, _ message: PeerMessage)
-    /// Reports the end of an exchange to whatever began it.
+    /// Reports the end of an exchange to the mechanism that began it.
     mutating func onExchangeOver(_ operation: ExchangeOperation, inSync: Bool, failure: ExchangeFailure?)
 
     // MARK: - Trees
@@ -20,7 +20,7 @@ protocol ExchangeHost: NodeContext, ~Copyable {
     var forest: MerkleForest { get }
 
     func isTreeDamaged(_ partition: Int) -> Bool
-    /// Has a leaf rebuilt from the store.
+    /// Schedules a Merkle leaf to be rebuilt from the store.
     mutating func suspect(_ leaf: LeafID)
 
     // MARK: - Records

@@ -5,52 +5,53 @@ import NIOCore
 
 /// How partitions are compared with other owners.
 package struct ExchangeOptions: Sendable {
-    /// Whether partitions are compared all the time, besides when somebody asks.
+    /// Whether partitions are compared periodically, in addition to requested repairs.
     package var hasRounds = true
     /// Whether a refused hint or an open floor leads to a comparison. Only simulations turn this off,
     /// to test other mechanisms by themselves.
     package var comparesMissedWrites = true
     /// Each partition is compared with each other owner about this often.
     package var interval = TimeSpan.seconds(600)
-    /// Exchanges that this node leads at once by itself.
+    /// The maximum number of concurrent background exchanges that this node leads.
     package var backgroundMax = 2
-    /// Exchanges that this node leads at once for a repair.
+    /// The maximum number of concurrent exchanges that this node leads for a repair.
     package var repairMax = 8
-    /// Exchanges of other nodes answered at once; more are told to come later.
+    /// The maximum number of other nodes' exchanges that are served concurrently. Further requests get `overloaded`.
     package var servedMax = 64
-    /// Merges of other nodes' exchanges that the disk has not done yet; more are told to come later. They count among the requests
-    /// in flight, of which clients are to have most.
+    /// The maximum number of merges in flight for other nodes' exchanges. Further requests get `overloaded`. These
+    /// merges count toward the node's limit on requests in flight, most of which is meant for clients.
     package var servedWorkMax = 4_096
-    /// How long an answer may take.
+    /// The timeout for an answer.
     package var timeout = TimeSpan.seconds(5)
-    /// How long the answer to the first question may take, which is given from memory: one that does not come as a rule
-    /// means that the other node is not connected to this one yet.
+    /// The timeout for the first question, which the peer answers from memory. A missing answer usually means that the
+    /// peer is not connected to this node yet.
     package var rootTimeout = TimeSpan.seconds(1)
-    /// The additional time for an answer that may contain records, whose size is not known beforehand.
+    /// Added to the timeout if the answer may contain records, because their size is not known in advance.
     package var recordsAllowance = TimeSpan.zero
-    /// Bytes sent and received for exchanges in a second.
+    /// The limit on the bytes that exchanges send and receive per second.
     package var bytesPerSecond: Int64 = 64 << 20
-    /// Records of one message, and their bytes; one record always fits.
+    /// The maximum number of records in one message.
     package var batchMax = 256
-    /// See `batchMax`.
+    /// The maximum total size of the records in one message. A message can always carry at least one record.
     package var batchBytesMax = 1 << 20
     /// Exchanges pause for nine tenths of each second while clients wait longer than this on average.
     package var yieldAbove = TimeSpan.milliseconds(20)
     /// How long a repair waits for trees that are still being built.
     package var buildTimeout = TimeSpan.seconds(120)
 
-    /// The defaults.
     package init() {}
 
-    /// Records that are read at once while nothing is known of how long they are.
+    /// The number of records to read in the first batch, before their typical size is known.
     static let firstReads = 16
     /// A lost or gained partition is copied on its first fetch, unless it already has objects in more leaves than this.
     /// Comparing it then costs less.
     static let firstFetchLeavesMax = MerkleShape.leavesPerPartition / 4
-    /// The longest pause that exchanges can incur. One that waits for a dead peer takes time, but does no work.
+    /// Caps the debt of the byte budget, in seconds of pause. An exchange that waits for a dead peer counts as busy
+    /// although it does no work.
     static let restSecondsMax: Int64 = 5
 
-    /// How many more records seem to fit into `room` bytes, where `count` had `bytes` together; 1 at least.
+    /// Estimates how many records fit into `room` bytes, given that `count` earlier records totaled `bytes`. Returns at
+    /// least 1.
     static func fitting(_ room: Int, count: Int, bytes: Int) -> Int {
         guard count > 0 else { return Self.firstReads }
         return max(1, max(0, room) / max(1, bytes / count))
@@ -68,32 +69,33 @@ struct ExchangeOperation {
     var hasBegunListing = false
     /// Whether one side could not list its objects. A repair then fails at once, because damage does not go away.
     var wasListingRefused = false
-    /// Whether something that was fetched could not be merged here; with `needsFullDelivery`, also something that was sent.
+    /// Whether a fetched record could not be merged locally. With `needsFullDelivery`, also whether the peer could not
+    /// merge a record.
     var hasLeftOut = false
     var machine: ExchangeMachine
     let began: Instant
-    /// The number of the question that is not answered yet.
+    /// The sequence number of the outstanding question.
     var step: UInt32 = 0
     var isAsking = false
-    /// The inners whose leaves were asked for.
+    /// A bit mask of the inner tree nodes whose leaves were requested.
     var leavesAsked: UInt32 = 0
     var deadline: Instant
-    /// A step that waits until clients are served well again or bytes may be sent again.
+    /// A step that waits for client latency to fall or for the byte budget to refill.
     var delayedStep: ExchangeMachine.Step?
 
-    /// Objects that differ, of the page being dealt with: to be fetched, and to be sent.
+    /// The differing objects of the current page that remain to be fetched (`pull`) and sent (`push`).
     var pull: [ObjectName] = []
     var push: [ObjectName] = []
-    /// Of those fetched, the ones that both sides have.
+    /// The objects to fetch of which both replicas have a version.
     var reconcile: Set<ObjectName> = []
-    /// What was asked for by the question under way.
+    /// The objects that the outstanding question requests.
     var asked: [ObjectName] = []
-    /// While a page of a copy is merged: how many of its objects changed something here.
+    /// The number of objects in the copied page that have changed the local store; nil unless a page is being merged.
     var copied: Int?
-    /// Records read and not sent yet, and how many of how many bytes there were the last time.
+    /// The records that have been read but not sent. `read` is the size of the previous batch.
     var batch: [NamedRecord] = []
     var read: (count: Int, bytes: Int) = (0, 0)
-    /// Storage requests not answered yet.
+    /// The number of storage requests in flight.
     var pending = 0
 
     var keysDiffering: UInt64 = 0
@@ -109,24 +111,23 @@ extension RepairCounts {
     }
 }
 
-/// Who asks what this node holds of a partition.
+/// The sender of a question about this node's replica of a partition.
 enum ExchangeAsker {
-    /// Another owner, with its number for the exchange and for the question.
+    /// Another owner. `tag` identifies its exchange and `step` the question.
     case node(NodeID, tag: UInt64, step: UInt32)
     /// A client, for a backup.
     case client(ReplyTarget)
 
-    /// Whether it is `node`.
     func isNode(_ node: NodeID) -> Bool { if case .node(node, _, _) = self { true } else { false } }
 }
 
-/// A question of somebody else's exchange that takes several looks at the disk.
+/// A question from another node's exchange that needs several storage requests.
 struct ServedExchange {
     let asker: ExchangeAsker
     var pending: Int
-    /// Names that were asked for and not read yet.
+    /// The requested objects that have not been read yet.
     var rest: ArraySlice<ObjectName>
-    /// By place in the question, as far as they were read, and their bytes.
+    /// The records read so far, in the order of the question. `bytes` is their total size.
     var records: [NamedRecord]
     var bytes = 0
     var merged: UInt32 = 0
@@ -145,7 +146,7 @@ struct DelayedPage {
 }
 
 extension ExchangeQuestion {
-    /// About as many bytes as the question takes on the wire.
+    /// The approximate size of the question on the wire.
     var bytes: Int {
         switch self {
         case .root, .gatedRoot, .leaves, .suspect: 45
@@ -157,7 +158,7 @@ extension ExchangeQuestion {
 }
 
 extension ExchangeAnswer {
-    /// About as many bytes as the answer takes on the wire.
+    /// The approximate size of the answer on the wire.
     var bytes: Int {
         switch self {
         case .same, .notReady, .overloaded, .merged, .mergedInPart: 33

@@ -12,7 +12,7 @@ import NIOCore
 final class Exchanges<Host: ExchangeHost & ~Copyable> {
     private var led: SlotTable<ExchangeOperation>
     private var served: SlotTable<ServedExchange>
-    /// The merges for other nodes' exchanges that the disk has not answered.
+    /// The number of merges in flight for other nodes' exchanges.
     private var mergesServed = 0
     /// The bytes that exchanges may send and receive now. It is negative after they have exceeded their share.
     private var budget: Int64
@@ -65,15 +65,15 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     func noteClientRead(latency: TimeSpan) { self.throttle.reads.record(latency) }
 
-    /// Discards the credit or debt that was computed for another pace.
+    /// Resets the byte budget after the configured pace has changed.
     func resetBudget() { self.budget = 0 }
 
     // MARK: - Leading an exchange
 
-    /// Begins an exchange; nil when the own tree is not built.
+    /// Begins an exchange. Returns false if the local tree of the partition is not built yet.
     func begin(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose, _ host: inout Host) -> Bool {
         guard let root = host.forest.root(of: partition) else { return false }
-        // What only counts, only sends or looks at one bucket compares; everything else is welcome to all that the peer has.
+        // Only an exchange that wants all of the peer's records may copy the partition instead of comparing it.
         var copyLeavesMax: Int?
         if !purpose.isHandover, !purpose.closesFloor, purpose.region == nil, !(purpose.repair?.isDry ?? false),
             purpose.repair?.bucket == nil
@@ -143,7 +143,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         case .merge: timeout = timeout + .transfer(ofBytes: question.bytes)
         case .leaves, .keys, .suspect: break
         }
-        // A link loses nothing, but may be slow.
+        // A link between regions loses no messages, but may be slow.
         if self.led[index].purpose.region != nil { timeout = .seconds(120) }
         self.led[index].deadline = host.now.instant.advanced(by: timeout)
         self.charge(index, question.bytes, &host)
@@ -154,7 +154,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
                 partition: UInt32(self.led[index].partition), question))
     }
 
-    /// Whether a page must wait: for the clients, or for its turn among what a change of the ring brings here.
+    /// Whether the next page must wait, either to favor clients or because its transfer is being paced.
     private func mustWait(_ index: Int, _ step: ExchangeMachine.Step, _ host: borrowing Host) -> Bool {
         if self.mustYield(host) { return true }
         if let region = self.led[index].purpose.region {
@@ -199,7 +199,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         }
     }
 
-    /// The peer has answered the question number `step` of an exchange.
+    /// Handles the peer's answer to question number `step` of an exchange.
     func onAnswer(from node: NodeID, _ tag: UInt64, _ step: UInt32, _ answer: ExchangeAnswer, _ host: inout Host) {
         guard let index = self.led.index(of: tag), self.led[index].peer == node,
             self.led[index].isAsking, self.led[index].step == step
@@ -240,7 +240,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             self.led[index].keysRepaired += UInt64(count)
             if self.led[index].purpose.isHandover { host.visit(.handoverRecordsMerged) }
             if case .mergedInPart = answer, self.led[index].purpose.isHandover {
-                // What the new owner could not take must stay here; it is tried again.
+                // Records that the new owner could not store must stay here, so the handover is retried.
                 let next = self.led[index].machine.onFailure(.noAnswer)
                 return self.follow(index, next, &host)
             }
@@ -254,7 +254,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         }
     }
 
-    /// The leaves of an answer, in groups of 32 under the inners that were asked for.
+    /// Splits the leaf hashes of an answer into groups of 32, one for each requested inner node.
     private static func groups(_ words: [UInt64], _ mask: UInt32) -> [LeafGroup] {
         let inners = (0..<MerkleShape.fanOut).filter { mask & (1 << UInt32($0)) != 0 }
         guard words.count == inners.count * MerkleShape.fanOut else { return [] }
@@ -264,7 +264,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         }
     }
 
-    /// The own disk has answered.
+    /// Handles the local disk's reply for an exchange that this node leads.
     func onDiskReply(_ work: ExchangeWork, _ outcome: StorageOutcome, _ host: inout Host) {
         switch work {
         case .list(let tag): self.onExchangeList(tag, outcome, &host)
@@ -277,7 +277,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         guard let index = self.led.index(of: tag) else { return }
         guard case .listed(let page) = outcome else { return self.failListing(index, &host) }
         let entries = self.soundEntries(of: page, &host)
-        // A page of which nothing can be read leads no further; what is behind it is compared when it was healed.
+        // A page with no readable record gives no cursor. The rest is compared after those records are healed.
         let isStuck = entries.isEmpty && !page.isComplete
         let next =
             isStuck
@@ -295,7 +295,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.follow(index, next, &host)
     }
 
-    /// What a listing shows, without records that cannot be read; those are fetched from the other owners.
+    /// Returns the digests of the readable records in a page. Unreadable records are healed from the other owners.
     private func soundEntries(of page: ObjectPage, _ host: inout Host) -> [NamedDigest] {
         var entries: [NamedDigest] = []
         entries.reserveCapacity(page.entries.count)
@@ -309,9 +309,9 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         return entries
     }
 
-    // MARK: - Making equal
+    // MARK: - Settling differences
 
-    /// Goes on with the objects of a page: first all that must be fetched, then all that must be sent.
+    /// Continues to settle the differences of a page. All fetches come before the sends.
     private func settle(_ index: Int, _ host: inout Host) {
         guard !self.led[index].isAsking, self.led[index].pending == 0 else { return }
         let batchMax = host.options.exchange.batchMax
@@ -350,7 +350,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.follow(index, next, &host)
     }
 
-    /// The peer has sent a page of a partition of which next to nothing was held here.
+    /// Handles a page of records from the peer, for a partition that is being copied because it is almost empty here.
     private func onCopied(_ index: Int, _ records: [NamedRecord], _ isComplete: Bool, _ host: inout Host) {
         let entries = records.map {
             KeyEntry(name: $0.name, digest: RecordDigest(of: $0.record, name: $0.name).rawValue)
@@ -376,7 +376,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             return self.follow(index, next, &host)
         }
         if self.led[index].purpose.isRingChange { host.visit(.recordsFetched) }
-        // What did not fit is asked for again.
+        // Request the records again that did not fit into the answer.
         self.led[index].pull.insert(contentsOf: asked[records.count...], at: 0)
         self.merge(index, records, &host)
     }
@@ -397,7 +397,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.settle(index, &host)
     }
 
-    /// The own disk has merged a record that was fetched, or refused to.
+    /// Handles the result of merging a fetched record into the local store.
     private func onExchangeMerge(
         _ tag: UInt64, _ name: ObjectName, sent: RecordDigest, _ outcome: StorageOutcome, _ host: inout Host
     ) {
@@ -427,7 +427,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.settle(index, &host)
     }
 
-    /// The own disk has read a record to be sent.
+    /// Handles the result of reading a local record that is to be sent.
     private func onExchangeRead(_ tag: UInt64, _ name: ObjectName, _ outcome: StorageOutcome, _ host: inout Host) {
         guard let index = self.led.index(of: tag) else { return }
         self.led[index].pending -= 1
@@ -461,7 +461,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         if self.led[exchange].purpose.repair != nil { self.led[exchange].hasLeftOut = true }
     }
 
-    // MARK: - The end
+    // MARK: - Ending an exchange
 
     private func onExchangeDone(_ index: Int, _ summary: ExchangeSummary, _ host: inout Host) {
         let operation = self.led.remove(index)
@@ -485,7 +485,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         host.onExchangeOver(operation, inSync: false, failure: failure)
     }
 
-    /// Ends exchanges whose answer does not come, and lets those go on that waited for better times.
+    /// Fails the exchanges whose answer has timed out, and resumes delayed exchanges that may continue.
     func expire(_ host: inout Host) {
         let now = host.now
         guard self.led.count > 0 else { return }
@@ -502,7 +502,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         }
     }
 
-    /// `node` can no longer be reached.
+    /// Ends all exchanges with `node`, which has become unreachable.
     func fail(with node: NodeID, _ host: inout Host) {
         var found: [Int] = []
         self.led.indices(into: &found) { $0.peer == node }
@@ -515,8 +515,10 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         for index in asked { _ = self.served.remove(index) }
     }
 
-    /// Whether exchanges must make room: clients wait too long, or the bytes of this second are used up. Where clients always wait
-    /// long, as with slow disks, a tenth of each second is left to exchanges, so that nothing waits for ever.
+    /// Whether exchanges must pause because client latency is high or the byte budget is used up.
+    ///
+    /// Latency may always be high, as with slow disks. Exchanges therefore ignore it for a tenth of each second, so
+    /// that they do not starve.
     func mustYield(_ host: borrowing Host) -> Bool {
         if self.budget < 0 { return true }
         let second = TimeSpan.seconds(1).nanoseconds
@@ -526,14 +528,14 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     // MARK: - Serving the exchanges of other nodes
 
-    /// Another owner of a partition asks a question of its exchange.
+    /// Handles a question from an exchange that another owner leads.
     func onQuestion(
         from node: NodeID, _ tag: UInt64, _ step: UInt32, _ partition: Int, _ question: ExchangeQuestion,
         _ host: inout Host
     ) {
         if host.otherRing != nil, let step = question.ringStep { host.visit(step) }
         let asker = ExchangeAsker.node(node, tag: tag, step: step)
-        // The peer has not heard of the removal yet, and would rely on a copy that may never have been complete.
+        // The peer does not know that this node was removed, and would rely on a replica that may be incomplete.
         if host.isRemoved(host.me) { return self.reply(to: asker, .notReady, &host) }
         if case .objects = question, self.throttle.delays(.serving, at: host.now.instant) {
             return self.delayPage(question, of: partition, asker, &host)
@@ -541,7 +543,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.admit(question, of: partition, asker, &host)
     }
 
-    /// The first question about a partition waits for the transactions in it.
+    /// Answers a question. The first question about a partition waits until the partition's open transactions end.
     func admit(_ question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker, _ host: inout Host) {
         let shape = host.forest.shape
         switch question {
@@ -629,7 +631,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         }
     }
 
-    /// The disk has answered.
+    /// Handles the local disk's reply for an exchange that this node serves.
     func onServedDiskReply(_ work: ServedWork, _ outcome: StorageOutcome, _ host: inout Host) {
         switch work {
         case .list(let asker, let isWhole): self.onServedList(asker, isWhole: isWhole, outcome, &host)
@@ -646,7 +648,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         let entries = self.soundEntries(of: page, &host)
         let answer: ExchangeAnswer
         if entries.isEmpty, !page.isComplete {
-            // Nothing of it can be read, and it leads no further: the exchange is tried again when it was healed.
+            // A page with no readable record gives no cursor. The exchange is retried after those records are healed.
             answer = .overloaded
         } else if isWhole {
             let sound = page.entries.filter { $0.digest != nil }
@@ -659,7 +661,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.reply(to: asker, answer, &host)
     }
 
-    /// Reads as many of the records that another node asked for as seem to fit into an answer; few at first, for they may be long.
+    /// Reads as many of the requested records as are estimated to fit into the answer. The first batch is small,
+    /// because the records may be large.
     private func readOn(_ index: Int, _ host: inout Host) {
         let tag = self.served.tag(index)
         let known = self.served[index].records.count
@@ -713,7 +716,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.endServed(index, &host)
     }
 
-    /// Answers when the disk has nothing more to say.
+    /// Accounts for a finished storage request, and answers the peer after the last one.
     private func endServed(_ index: Int, _ host: inout Host) {
         self.served[index].pending -= 1
         guard self.served[index].pending == 0 else { return }
@@ -746,10 +749,10 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.continueThrottle(&host)
     }
 
-    /// Lets exchanges send the bytes of `span`, which has passed.
+    /// Refills the byte budget for the elapsed time `span`.
     ///
-    /// Short records never use up the bytes. So below the usual pace a tick in which an exchange was at work costs all the bytes that it
-    /// has at the usual one, and exchanges work for about that share of the time.
+    /// Small records never exhaust the budget. If the pace is below 100%, a tick in which an exchange was active is
+    /// therefore charged the full-pace allowance of that tick. Exchanges then run for about `pace` percent of the time.
     private func earnExchangeBytes(_ span: TimeSpan, _ host: inout Host) {
         let usual = host.options.exchange.bytesPerSecond / 1_000 * min(max(0, span.wholeMilliseconds), 86_400_000)
         let pace = Int64(host.options.pace)
@@ -798,7 +801,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 }
 
 extension ExchangeQuestion {
-    /// The point of a change of the ring that the question may be.
+    /// The `RingStep` that this question represents during a ring change, if any.
     fileprivate var ringStep: RingStep? {
         switch self {
         case .root: .rootAsked

@@ -7,7 +7,7 @@ import NIOCore
 protocol TreeHost: NodeContext, ~Copyable {
     /// Where a scan should continue in order to complete the key counts; nil if they are complete.
     func nextUncountedLeaf(skipping damaged: Set<Int>) -> LeafID?
-    /// Takes the objects that a scan has found into the key counts.
+    /// Updates the key counts with the objects that a scan has found.
     mutating func countKeys(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, treeWasWrong: Bool)
     mutating func noteDamagedStore()
     mutating func beginHeal(_ name: ObjectName)
@@ -32,7 +32,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private var scrubbed = LeafID(partition: 0, leaf: 0)
     /// Whether the disk's expiry index is incomplete. The scrub completes it, and runs at full speed until then.
     private var lacksEndings = false
-    /// The most objects in the next scan.
+    /// The maximum number of objects in the next scan.
     private var countMax: Int
     /// All partitions before this one are built or damaged.
     private var buildCursor = 0
@@ -70,7 +70,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     // MARK: - Changes
 
-    /// Follows a change of a record. Changes must be applied in the order in which the store made them.
+    /// Applies a record's change to the trees. Changes must be applied in the order in which the store made them.
     func apply(_ change: RecordChange, of name: ObjectName) {
         if change.existence != .same { self.buckets.onChange(name, isLive: change.existence == .begun) }
         switch change.before {
@@ -81,7 +81,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         }
     }
 
-    /// Follows the removal of a record. Its digest is nil if it was unreadable.
+    /// Applies a record's removal to the trees. `digest` is nil if the record was unreadable.
     func applyRemoval(of name: ObjectName, digest: RecordDigest?) {
         guard let digest else { return self.suspect(self.leaf(of: name.token)) }
         self.forest.onChange(name.token, old: digest.rawValue, new: nil)
@@ -90,7 +90,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     /// All objects of a partition have been removed.
     func noteEmptied(_ partition: Int) { self.buckets.markEmpty(partition) }
 
-    /// Takes new options. A pause that was computed for another scrub period ends.
+    /// Applies new options. If the scrub period has changed, the current pause of the scrub ends.
     func tune(_ options: TreeOptions, at now: Instant) {
         if options.scrubPeriod != self.options.scrubPeriod { self.scrubAt = min(self.scrubAt, now) }
         self.options = options
@@ -98,7 +98,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     // MARK: - Checkpoints
 
-    /// Reads the trees that the disk has kept over a clean stop. Scans rebuild whatever is missing or unreadable.
+    /// Loads the trees that were saved at a clean shutdown. Scans rebuild those that are missing or unreadable.
     func recover(_ recovered: RecoveredState, _ host: inout Host) {
         self.lacksEndings = !recovered.hasEndings
         if !recovered.holdsObjects {
@@ -116,7 +116,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     // MARK: - Scans
 
-    /// Begins the next scan, if one is due. Called with every tick.
+    /// Begins the next scan, if one is due. Called on every tick.
     func onTick(_ host: inout Host) {
         self.burstUntil = host.now.instant.advanced(by: host.options.tickInterval / 2)
         self.continueScan(&host)
@@ -154,7 +154,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         let shape = self.forest.shape
         var leaves = scan.leaves
         if !page.isComplete, let last = page.entries.last {
-            // The last leaf may go on behind the page, so it belongs to the next scan.
+            // The last leaf may continue beyond the page, so it is left to the next scan.
             leaves = leaves.lowerBound..<shape.leaf(of: last.name.token)
         }
         guard !leaves.isEmpty else {
@@ -183,17 +183,17 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         if isAwaited, host.now.instant < self.burstUntil {
             return self.continueScan(&host)
         }
-        // Scans hold the writer up, so they may take half of the time at most.
+        // Scans block the writer, so they may use at most half of the time.
         self.nextAt = host.now.instant.advanced(by: host.now.instant.since(scan.began))
     }
 
-    /// Every object was listed in this life, so the disk's index is complete.
+    /// Records that the expiry index is complete, because this incarnation has scanned every object.
     private func noteEndings(_ host: inout Host) {
         self.lacksEndings = false
         host.store(ByteBuffer(), as: .endings)
     }
 
-    /// Whether all trees are built, and all buckets found, except in damaged partitions.
+    /// Whether all trees and the index of buckets are built, except in damaged partitions.
     var isReady: Bool { self.buildCursor >= self.forest.shape.partitionCount }
 
     /// A copy of the trees without those that may be wrong. It shares their storage until they change.
@@ -207,7 +207,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         return forest
     }
 
-    /// Notes that a leaf must be built anew.
+    /// Queues a leaf to be rebuilt.
     func suspect(_ leaf: LeafID) {
         guard self.suspects.count < self.options.suspectsMax, !self.suspects.contains(leaf),
             !self.damaged.contains(leaf.partition)
@@ -260,12 +260,12 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
             purpose: .scrub, partition: self.scrubbed.partition, leaves: self.scrubbed.leaf..<all, began: now)
     }
 
-    /// Takes in what a scan found, which covers `leaves`; returns how many leaves were wrong.
+    /// Applies the result of a scan that covers `leaves`. Returns the number of leaves that were wrong.
     private func take(
         _ scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject], living: [ObjectName], at now: Instant
     ) -> Int {
         self.buckets.onScanned(scan.partition, leaves: leaves, living: living)
-        // The scan takes its place among the writes, so the forest cannot refuse it; what it refuses stays as it was.
+        // The scan is ordered among the writes, so the forest should accept it. An error leaves the tree unchanged.
         var corrected = 0
         switch scan.purpose {
         case .build:

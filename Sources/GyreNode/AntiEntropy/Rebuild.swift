@@ -1,20 +1,20 @@
 import GyreBase
 
-/// A disk that was lost is filled again from the other owners.
+/// The progress of rebuilding a lost disk from the other owners.
 ///
-/// Until a partition was compared with all its other owners this node does not answer reads of it and does not coordinate:
-/// what it lacks may have been acknowledged with the help of the disk that is gone, and a read that met this node
-/// and one that had missed the write would not see it. It does take writes.
+/// Until a partition has been compared with all its other owners, this node accepts writes to it, but neither answers
+/// reads nor coordinates. A write may have been acknowledged with the help of the lost disk. A read of this node and of
+/// a replica that missed the write would then not return it.
 struct Rebuild {
-    /// What a plan holds for; another one is made when it changes.
+    /// The cluster state on which a plan is based. The rebuild is planned again when this changes.
     struct Ground: Equatable {
         let ring: UInt64
         let banned: [NodeID]
     }
 
     var ground: Ground
-    /// By partition: the owners it was not compared with yet; nil once it is as good as theirs.
+    /// For each partition, the owners that it has yet to be compared with. A rebuilt partition has no entry.
     var waiting: [Int: [NodeID]] = [:]
-    /// By partition: the owners it was compared with.
+    /// For each partition, the owners that it has been compared with.
     var compared: [Int: [NodeID]] = [:]
 }

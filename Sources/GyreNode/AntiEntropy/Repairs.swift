@@ -87,10 +87,10 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         self.abandonPlans { $0 == .rebuild }
     }
 
-    /// Ends the pause between rounds, which was computed for another interval.
+    /// Cancels the pause between rounds after the configured interval has changed.
     func endPause(at now: Instant) { self.roundAt = min(self.roundAt, now) }
 
-    /// Continues the periodic rounds, the rebuild and all plans. Called with every tick.
+    /// Continues the periodic rounds, the rebuild and all plans. Called on every tick.
     func onTick(random: inout SeededRandom, _ host: inout Host) {
         self.continueRounds(random: &random, &host)
         self.continueRebuild(&host)
@@ -99,12 +99,12 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     // MARK: - Periodic rounds
 
-    /// Of two owners of a partition one leads their exchange, so that they do not meet in the middle.
+    /// Whether this node leads the exchange with `peer`. Exactly one of two owners does, so the work is not duplicated.
     private func leads(_ partition: Int, against peer: NodeID, _ host: borrowing Host) -> Bool {
         partition.isMultiple(of: 2) == (host.me < peer)
     }
 
-    /// The other owners of a partition with whom this node leads the exchange; none unless it is an owner itself.
+    /// The other owners of a partition with which this node leads the exchange. Empty if this node is not an owner.
     private func peersLed(_ partition: Int, _ host: borrowing Host) -> [NodeID] {
         guard !host.ring.members.isEmpty else { return [] }
         let owners = host.ring.owners(of: PartitionID(index: partition))
@@ -112,7 +112,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         return owners.filter { $0 != host.me && self.leads(partition, against: $0, host) }
     }
 
-    /// Begins the next exchanges of the rounds that are always going on.
+    /// Begins the next periodic exchanges, if they are due.
     private func continueRounds(random: inout SeededRandom, _ host: inout Host) {
         guard host.options.trees.isOn, host.options.exchange.hasRounds, host.now.instant >= self.roundAt,
             !host.ring.members.isEmpty, !host.draining, !self.mustRebuild
@@ -121,11 +121,11 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         }
         let partitions = host.options.partitionCount
         if self.roundAt == .start {
-            // Nodes that start together do not compare together.
+            // Start at a random partition, so that nodes that start together do not compare the same partitions.
             self.roundPartition = Int(random.below(UInt64(partitions)))
         }
         let pause = host.options.exchange.interval.nanoseconds / Int64(partitions)
-        // Between half and one and a half of the pause, which on average is the pause.
+        // Jitter the pause by ±50%, which preserves its mean.
         let jittered = pause / 2 + random.within(0...max(0, pause))
         self.roundAt = host.now.instant.advanced(by: TimeSpan(nanoseconds: max(1, jittered)))
         guard host.localExchangeCount < host.options.exchange.backgroundMax, !host.mustYield else {
@@ -133,7 +133,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         }
         let partition = self.roundPartition
         self.roundPartition = (partition + 1) % partitions
-        // A lost disk is filled by its own comparisons, which its operator reads the count of.
+        // Skip rebuilding peers, so that the rebuild's own counts show the operator all restored keys.
         for peer in self.peersLed(partition, host) where host.isReachable(peer) && !host.isPeerRebuilding(peer) {
             _ = host.beginExchange(partition, with: peer, for: .round)
         }
@@ -141,10 +141,10 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     // MARK: - Repairs
 
-    /// Nodes of the first protocol versions use these ids themselves, for rebuilds and changes of the ring.
+    /// Whether a repair may use this ID. Early protocol versions reserve the others for rebuilds and ring changes.
     private static func isFree(repair id: UInt64) -> Bool { (1...UInt64.max - (1 << 20)).contains(id) }
 
-    /// A client starts a repair on this node.
+    /// Starts a client's repair, with this node as its coordinator.
     func start(_ request: RepairRequest, _ target: ReplyTarget, _ host: inout Host) {
         guard Self.isFree(repair: request.id) else {
             return host.answer(target, .failed(.badRequest("repair ID \(request.id) is reserved; use a different ID")))
@@ -172,7 +172,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         self.answerProgress(request.id, target, &host)
     }
 
-    /// Tells a client how far a repair is.
+    /// Reports the progress of a repair to a client.
     func answerProgress(_ id: UInt64, _ target: ReplyTarget, _ host: inout Host) {
         guard let run = self.runs.first(where: { $0.request.id == id }) else {
             let reason =
@@ -183,14 +183,14 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         host.answer(target, .repairing(run.counts, isOver: self.isOver(run, host), silent: silent.map(\.node)))
     }
 
-    /// Whether every node has done its part, or is waited for no more.
+    /// Whether every node has either finished its part or been unreachable for too long.
     private func isOver(_ run: RepairRun, _ host: borrowing Host) -> Bool {
         run.parts.allSatisfy { part in
             part.isOver || !host.isReachable(part.node) && host.now.instant.since(part.heardAt) > RepairRun.absence
         }
     }
 
-    /// A client stops a repair.
+    /// Cancels a repair on all nodes, at a client's request.
     func cancel(_ id: UInt64, _ target: ReplyTarget, _ host: inout Host) {
         for member in host.ring.members where member.node != host.me {
             host.send(member.node, .repair(.cancel(id: id)))
@@ -199,7 +199,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         self.answerProgress(id, target, &host)
     }
 
-    /// Another node says something about a repair.
+    /// Handles a repair message from another node.
     func onMessage(from node: NodeID, _ message: RepairMessage, _ host: inout Host) {
         switch message {
         case .start(let request): self.joinRepair(request, for: node, &host)
@@ -232,7 +232,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
                 part.pairs.append((partition, peer))
             }
         }
-        // The last is the first to be compared.
+        // Sort in descending order, because comparisons are taken from the end.
         part.pairs = part.pairs.map { (turn: self.turn($0, host), pair: $0) }
             .sorted { ($0.turn, $0.pair.partition, $0.pair.peer) > ($1.turn, $1.pair.partition, $1.pair.peer) }
             .map(\.pair)
@@ -243,8 +243,10 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         self.continuePlans(&host)
     }
 
-    /// When a comparison's turn comes in a repair of everything, 0 to Q − 1. Comparisons of one partition are far apart, on
-    /// whatever nodes they are led: at the same time, two of them would send a third owner the same objects.
+    /// The position of a comparison in a full repair, from 0 to the partition count − 1.
+    ///
+    /// Comparisons of the same partition are placed far apart, whichever nodes lead them. If two ran concurrently, both
+    /// would send the same objects to a third owner.
     private func turn(_ pair: (partition: Int, peer: NodeID), _ host: borrowing Host) -> Int {
         let owners = host.ring.owners(of: PartitionID(index: pair.partition))
         let places = owners.enumerated().filter { $0.element == host.me || $0.element == pair.peer }.map(\.offset)
@@ -262,11 +264,11 @@ final class Repairs<Host: RepairHost & ~Copyable> {
             }
         }
         guard let index = self.plans.firstIndex(where: { $0.purpose.repair?.id == id }) else { return }
-        // They stay planned: that they were not done is how everybody sees that the repair was stopped.
+        // `counts.planned` is left unchanged, so the unfinished comparisons show that the repair was canceled.
         self.plans[index].pairs = []
     }
 
-    /// The roots of all owned partitions in one number: equal before and after when nothing changed.
+    /// A hash of the Merkle roots of all local partitions. It shows whether anything changed during a repair.
     private func sumOfRoots(_ host: borrowing Host) -> UInt64 {
         var sum: UInt64 = 0
         for partition in 0..<host.options.partitionCount {
@@ -275,7 +277,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         return sum
     }
 
-    /// Begins comparisons of repairs as far as their limit allows, and reports.
+    /// Begins planned comparisons up to the concurrency limit, reports progress, and removes finished plans.
     private func continuePlans(_ host: inout Host) {
         self.remindParts(&host)
         guard !self.plans.isEmpty else { return }
@@ -292,7 +294,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         self.plans.removeAll { over.contains($0.purpose) }
     }
 
-    /// Asks nodes again that owe a word about their part of a repair.
+    /// Resends the start request to nodes whose progress report is overdue.
     private func remindParts(_ host: inout Host) {
         for run in self.runs.indices {
             for part in self.runs[run].parts.indices {
@@ -344,7 +346,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         return self.plans[index].pairs.remove(at: place)
     }
 
-    /// A tree is not built yet: the comparison is tried again later, as long as patience lasts.
+    /// Requeues a comparison that cannot run now. After the plan's `retryUntil`, counts it as failed instead.
     private func postpone(_ index: Int, _ pair: (partition: Int, peer: NodeID), _ host: inout Host) {
         if host.now.instant < self.plans[index].retryUntil {
             self.plans[index].pairs.insert(pair, at: 0)
@@ -354,7 +356,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         }
     }
 
-    /// Tells whoever started a repair how far this node's part is.
+    /// Reports the progress of this node's part to the repair's coordinator.
     private func report(_ index: Int, _ host: inout Host) {
         guard let id = self.plans[index].purpose.repair?.id else { return }
         let isOver = self.isFinished(self.plans[index], host)
@@ -370,7 +372,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         }
     }
 
-    /// An exchange is over, however it ended.
+    /// Updates the plan of an exchange that has succeeded or failed.
     func onExchangeOver(_ operation: ExchangeOperation, inSync: Bool, failure: ExchangeFailure?, _ host: inout Host) {
         let purpose = operation.purpose
         guard let index = self.plans.firstIndex(where: { $0.purpose == purpose }) else { return }
@@ -395,7 +397,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
             if inSync, !isRepeat { self.plans[index].counts.inSync += 1 }
         default:
             if purpose.isRingChange { host.visit(.comparisonFailed) }
-            // What was settled stays settled; another attempt goes on from there.
+            // Differences that were already settled stay settled, so a retry only has the rest to do.
             if host.isReachable(operation.peer) && !operation.wasListingRefused || purpose.isVital {
                 self.postpone(index, pair, &host)
             } else {
@@ -408,7 +410,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         self.continuePlans(&host)
     }
 
-    /// Those that it coordinates, and its part of all.
+    /// The running repairs that this node coordinates, followed by its own part of each running repair.
     func repairsUnderWay(_ host: borrowing Host) -> [RepairUnderWay] {
         var repairs: [RepairUnderWay] = []
         for run in self.runs where !self.isOver(run, host) {
@@ -431,8 +433,8 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     // MARK: - The rebuild of a lost disk
 
-    /// Begins to rebuild once the ring is known, and plans anew when a newer ring is heard of or somebody is banned: whom the
-    /// plan counts on may be gone for good, and has handed over what it held or lost it.
+    /// Plans the rebuild once the ring is known, and again whenever the ring changes or a node is removed. A peer of
+    /// the old plan may be gone permanently, after handing over its data or losing it.
     private func continueRebuild(_ host: inout Host) {
         guard self.mustRebuild, host.ring.members.contains(where: { $0.node == host.me }) else { return }
         let ground = Rebuild.Ground(ring: host.ring.hash, banned: host.removedNodes)
@@ -441,10 +443,10 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         for partition in 0..<host.options.partitionCount {
             let owners = host.ring.owners(of: PartitionID(index: partition))
             guard owners.contains(host.me) else { continue }
-            // Who is out of the ring now may still hold what it has not handed over yet.
+            // A former owner may still store records that it has not handed over yet.
             var before = self.rebuild?.waiting[partition] ?? []
             if host.isChangingReplicas {
-                // What the lost disk had fetched for the next ring may be on owners of the base only.
+                // Records that the lost disk had fetched for the next ring may exist only on the base ring's owners.
                 let base = host.baseOwners(of: partition)
                 before += base.filter { !before.contains($0) }
             }
@@ -475,12 +477,12 @@ final class Repairs<Host: RepairHost & ~Copyable> {
             counts.compared + counts.failed + UInt64(self.plans[index].pairs.count)
     }
 
-    /// Whether nobody waits any more for a comparison of a rebuild: it was done under the plan before, or its peer is gone.
+    /// Whether a rebuild comparison is no longer needed, because an earlier plan did it or its peer was removed.
     private func isRebuildPairStale(_ pair: (partition: Int, peer: NodeID)) -> Bool {
         !(self.rebuild?.waiting[pair.partition]?.contains(pair.peer) ?? false)
     }
 
-    /// A partition was compared with one of its owners.
+    /// Records that the rebuild has compared a partition with one of its owners.
     private func noteRebuilt(_ partition: Int, from peer: NodeID, _ host: inout Host) {
         self.rebuild?.compared[partition, default: []].append(peer)
         guard var others = self.rebuild?.waiting[partition] else { return }
@@ -489,9 +491,10 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         self.endRebuildIfComplete(&host)
     }
 
-    /// A repair of everything that finds this node rebuilding counts what that brings back, before and during it: an operator
-    /// who asks for the lost keys wants to read how many came, whichever comparison brought them. The comparisons of the
-    /// rebuild stay out of it; the repair makes its own.
+    /// Makes a full repair include the keys that this node's rebuild restores, both before and during the repair.
+    ///
+    /// An operator who repairs lost keys wants to know how many were restored, whichever comparison restored them. The
+    /// number of comparisons excludes those of the rebuild, because the repair makes its own.
     private func countRebuild(into part: inout ComparisonPlan, _ host: borrowing Host) {
         guard let request = part.purpose.repair, self.mustRebuild, !request.isDry, request.bucket == nil,
             request.partition == nil,
@@ -503,7 +506,8 @@ final class Repairs<Host: RepairHost & ~Copyable> {
             differing: rebuild.keysDiffering, repaired: rebuild.keysRepaired, bytes: rebuild.bytesSent)
     }
 
-    /// Whether a part is over; one that counts the rebuild as well waits for what of that can go on, as long as patience lasts.
+    /// Whether this node's part of a plan is finished. A part that counts the rebuild also waits until `retryUntil` for
+    /// the rebuild's comparisons with reachable peers.
     private func isFinished(_ part: ComparisonPlan, _ host: borrowing Host) -> Bool {
         guard part.isOver, part.countsRebuild, self.mustRebuild, host.now.instant < part.retryUntil,
             let rebuild = self.plans.first(where: { $0.purpose == .rebuild })
@@ -511,7 +515,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         return rebuild.active == 0 && !rebuild.pairs.contains { host.isReachable($0.peer) }
     }
 
-    /// The counts of a part, with what comparisons of the rebuild that are still under way have done.
+    /// The counts of a part, including the progress of the rebuild's comparisons in flight if the part counts those.
     private func countsNow(of part: ComparisonPlan, _ host: borrowing Host) -> RepairCounts {
         var counts = part.counts
         guard part.countsRebuild else { return counts }

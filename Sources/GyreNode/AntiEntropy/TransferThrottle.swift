@@ -7,7 +7,7 @@ struct LatencyTrend {
     /// Latency has risen if it exceeds the baseline by this factor and also by `riseLeast`.
     private static let riseFactor: Int64 = 2
     private static let riseLeast = TimeSpan.milliseconds(1)
-    /// A window moves the baseline by one part in this many.
+    /// Each window moves the baseline by 1/`smoothing` of the difference.
     private static let smoothing: Int64 = 8
 
     private var totalNanoseconds: Int64 = 0
@@ -21,9 +21,9 @@ struct LatencyTrend {
         self.samples += 1
     }
 
-    /// Starts a new window, and returns whether latency had risen in the one that ends.
+    /// Starts a new window, and returns whether latency had risen in the previous one.
     ///
-    /// - Parameter isUsual: whether transfers had little part in the latency. Only then may the baseline rise.
+    /// - Parameter isUsual: whether transfers contributed little to the latency. Only then may the baseline rise.
     mutating func endWindow(isUsual: Bool) -> Bool {
         defer {
             self.totalNanoseconds = 0
@@ -56,7 +56,7 @@ struct TransferThrottle {
     private static let firstPageInterval = TimeSpan.milliseconds(8)
     /// The number of consecutive windows with usual latency after which the level falls by one.
     private static let calmWindowsNeeded = 4
-    /// Unused time that may be made up for, because waiting pages are released only once per tick.
+    /// The maximum unused time that carries over. It is needed because waiting pages are released only once per tick.
     private static let creditMax = TimeSpan.milliseconds(20)
 
     var reads = LatencyTrend()

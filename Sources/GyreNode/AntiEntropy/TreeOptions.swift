@@ -1,17 +1,17 @@
 package import GyreBase
 
-/// How the hash trees are kept and how the store is read through.
+/// Options for maintaining the Merkle trees and scanning the store.
 package struct TreeOptions: Sendable {
-    /// Whether there are trees at all, and with them anti-entropy.
+    /// Whether Merkle trees are maintained. Anti-entropy requires them.
     package var isOn = true
-    /// Objects of one scan; a scan that ends within its first leaf is repeated with twice as many.
+    /// The maximum number of objects in one scan. A scan that ends within its first leaf is repeated with twice the
+    /// limit.
     package var scanCountMax = 1_024
     /// How long one pass of the scrub over the whole store takes.
     package var scrubPeriod = TimeSpan.seconds(24 * 3_600)
-    /// Leaves that wait to be built anew; more are left to the scrub.
+    /// The maximum number of leaves queued for rebuilding. Further leaves are left to the scrub.
     package var suspectsMax = 4_096
 
-    /// The defaults.
     package init() {}
 }
 
@@ -21,7 +21,7 @@ struct LeafID: Hashable {
     let leaf: Int
 }
 
-/// A scan of a range of leaves, whose result is awaited.
+/// A scan of a range of leaves that is in flight.
 struct TreeScan {
     enum Purpose: Equatable {
         /// Builds the tree of the partition.

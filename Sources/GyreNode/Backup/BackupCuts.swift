@@ -17,7 +17,7 @@ protocol CutHost: NodeContext, ~Copyable {
     /// A copy of the Merkle trees without those that may be wrong.
     var reliableForest: MerkleForest { get }
 
-    /// The fewest nodes that acknowledge a write of any bucket, unless a request asks for fewer.
+    /// The smallest write quorum of any bucket. An individual request may still ask for a smaller one.
     mutating func leastWrites() -> UInt8
     mutating func noteBackupActivity()
     mutating func beginHeal(_ name: ObjectName)
@@ -44,7 +44,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
     var openViewCount: Int { self.views.count }
     var isHolding: Bool { self.hold != nil }
 
-    /// Takes over a reply of the disk if it has to wait for the end of a hold.
+    /// Queues a reply of the disk if it must wait for the end of a hold. Returns whether it was queued.
     @inline(__always)
     func deferIfHolding(_ reply: StorageReply) -> Bool {
         guard self.hold != nil, reply.outcome.waitsForCut else { return false }
@@ -59,7 +59,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
 
     // MARK: - Inputs
 
-    /// A backup asks.
+    /// Handles a request from a backup client.
     func onRequest(_ request: CutRequest, _ target: ReplyTarget, _ host: inout Host) {
         switch request {
         case .take(let limit, let excluded): self.beginCut(limitMilliseconds: limit, excluded: excluded, target, &host)
@@ -67,7 +67,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         }
     }
 
-    /// A node says something about an attempt. It may be this node.
+    /// Handles a message about an attempt, from another node or from this one.
     func onMessage(from node: NodeID, _ attempt: UInt64, _ message: CutMessage, _ host: inout Host) {
         switch message {
         case .probe(let ring):
@@ -83,7 +83,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         }
     }
 
-    /// Called with every tick.
+    /// Advances the attempts and expires views. Called on every tick.
     func onTick(_ host: inout Host) {
         for index in self.attempts.indices.reversed() { self.advanceCut(at: index, &host) }
         if !self.views.isEmpty { self.expireViews(&host) }
@@ -139,7 +139,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         return record.state == .removed || record.liveness == .dead
     }
 
-    /// Begins the next phase of an attempt for as long as its current phase is over.
+    /// Advances an attempt through all phases that are complete, and resends its probes when they are due.
     private func advanceCut(at index: Int, _ host: inout Host) {
         var attempt = self.attempts[index]
         while attempt.isPhaseOver(at: host.now.instant) {
@@ -220,7 +220,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         host.store(.view(tag, number, .open))
     }
 
-    /// The disk has answered about a view.
+    /// Handles the disk's reply to a request about a view.
     func onDiskReply(_ work: CutWork, _ outcome: StorageOutcome, _ host: inout Host) {
         var result = ViewOutcome.closed
         if case .viewed(let viewed) = outcome { result = viewed }
@@ -259,7 +259,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
             &host)
     }
 
-    /// Resumes. The held replies are processed at the end of the step.
+    /// Ends the hold. The delayed replies are processed at the end of the step.
     private func endHold(_ host: inout Host) {
         guard let hold = self.hold else { return }
         self.hold = nil
@@ -387,8 +387,8 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         _ question: ViewQuestion, view number: UInt64, _ target: ReplyTarget, _ outcome: ViewOutcome, _ host: inout Host
     ) {
         self.readsInFlight -= 1
-        // LevelDB may return a deleted value in place of an unreadable block, so such a view is not used. With fewer than
-        // three owners, no backup would be possible without it, and the backup warns instead.
+        // LevelDB may return a deleted value in place of an unreadable block, so a view with lost blocks is not used.
+        // With fewer than three owners a backup needs every view, so the backup uses it and warns.
         let isUsable = !outcome.hasLostBlocks || host.ring.ownersPerPartition < 3
         if case .page(let page) = outcome, case .compare = question {
             for name in page.corruptNames { host.beginHeal(name) }

@@ -13,7 +13,7 @@ struct CutAttempt {
         case releasing
     }
 
-    /// The most attempts that a node coordinates at a time.
+    /// The maximum number of attempts that a node coordinates at a time.
     static let countMax = 4
     /// How long the answers to a probe or a release may take.
     static let timeout = TimeSpan.seconds(2)
@@ -28,7 +28,7 @@ struct CutAttempt {
     private(set) var deadline: Instant
     /// The members that still take part.
     private(set) var members: [NodeID]
-    /// Those of them whose answer in this phase is missing.
+    /// The members that have not answered in this phase.
     private(set) var waiting: [NodeID]
     /// The result so far. Its outcome is `taken` until something fails.
     private(set) var report = CutReport(.taken)
@@ -56,7 +56,7 @@ struct CutAttempt {
         self.waiting.isEmpty || now >= self.deadline || self.hasFailed && self.phase != .releasing
     }
 
-    /// Takes in the answer of a member. Repeated and outdated answers are ignored.
+    /// Records a member's answer. Duplicate and outdated answers are ignored.
     mutating func take(_ message: CutMessage, from node: NodeID) {
         guard self.waiting.contains(node) else { return }
         switch (self.phase, message) {

@@ -6,13 +6,13 @@ import NIOCore
 
 /// A view of the store that this node has opened for a cut, with the hash trees of that moment.
 struct CutView {
-    /// The most views that are open at a time.
+    /// The maximum number of open views.
     static let countMax = 8
-    /// The most reads of views that the disk works on at a time.
+    /// The maximum number of storage requests in flight that read views.
     static let readsMax = 64
     /// A view is closed if no backup begins to read it within this time.
     static let unclaimedMax = TimeSpan.seconds(10)
-    /// After that, it is closed when it has been idle for this long.
+    /// A view that a backup has begun to read is closed when it has been idle for this long.
     static let idleMax = TimeSpan.seconds(60)
 
     /// Unique among all views that this node has ever opened, so a repeated `hold` cannot replace one.
@@ -21,7 +21,7 @@ struct CutView {
     /// The coordinator's number for the attempt.
     let attempt: UInt64
     let forest: MerkleForest
-    /// The disk at the cut.
+    /// The disk space at the time of the cut.
     let disk: DiskSpace
     var closesAt: Instant
     /// Whether the node was still holding when it was released. Only then may the view be read.
@@ -42,7 +42,7 @@ struct CutView {
 struct ReplyHold {
     let view: UInt64
     let began: Instant
-    /// The node resumes at the first tick from then on.
+    /// The hold ends at the first tick at or after this time.
     let resumesAt: Instant
 }
 

@@ -20,12 +20,13 @@ struct ExpiryScan {
     var requestsInFlight = 0
 }
 
-/// Taking out what has expired: what is left is a tombstone or a retired version, which a round collects.
+/// Removal of expired values. Each leaves a tombstone or a retired version, which a tombstone round collects later.
 ///
-/// Each owner does so for itself, and all come to the same record. A clock that jumped, or that nobody has watched for an hour, says
-/// nothing about what was written before (`ClockWatch`). Nothing is removed before it has expired by `removalTime`.
+/// Each owner removes them independently, and all arrive at the same record. If the clock has jumped or has not been
+/// monitored for an hour, it is not trusted for values written before that (`ClockWatch`). A value is removed only
+/// after it has expired according to `removalTime`.
 extension Node {
-    /// Looks for objects with expired values, soonest first, as long as there are any.
+    /// Requests the next page of objects with expired values, earliest expiry first, if a scan is due.
     mutating func collectExpired() {
         guard self.expiry.requestsInFlight == 0, self.now.instant >= self.expiry.nextAt else { return }
         self.noteClockWatch()
@@ -40,8 +41,10 @@ extension Node {
         self.store(.endings(tag, range))
     }
 
-    /// As long as the clock is not believed, only what was written under it is taken out. That ends later than the watch began, so a look
-    /// goes on where the last one ended, and never again over what has to stay.
+    /// Restarts the scan if the trust in the clock has changed.
+    ///
+    /// While the clock is not trusted, only values written since `trustedSince` are removed. They all expire after that
+    /// time, so the scan starts there and only moves forward. It never rereads the values that must stay.
     private mutating func noteClockWatch() {
         let watch = self.clocks.watch
         let since = watch.isSteady(at: self.now) ? nil : watch.evenSince
@@ -59,7 +62,7 @@ extension Node {
         }
     }
 
-    /// The disk has named some.
+    /// Handles a page of the expiry index, and removes the expired values that it lists.
     private mutating func onExpiredListed(_ outcome: StorageOutcome) {
         self.expiry.requestsInFlight -= 1
         guard case .listed(let page) = outcome else {
@@ -75,7 +78,7 @@ extension Node {
         }
         let before = self.expiry.trustedSince
         self.noteClockWatch()
-        // A clock that has jumped meanwhile says nothing about these.
+        // Discard the page if the clock has jumped since it was requested.
         guard before == self.expiry.trustedSince else { return }
         let moment = self.expiry.cutoff
         if let next = page.nextEnding {
@@ -95,7 +98,7 @@ extension Node {
         }
     }
 
-    /// The disk has taken out what had expired of an object.
+    /// Handles the result of removing an object's expired values.
     private mutating func onExpiredCollected(_ name: ObjectName, _ outcome: StorageOutcome) {
         self.expiry.requestsInFlight -= 1
         if self.expiry.requestsInFlight == 0 {
@@ -110,10 +113,11 @@ extension Node {
         }
     }
 
-    /// When the next objects are looked for: clients come first, but what expires must not heap up.
+    /// When the next page is due. Clients have priority, but expired values must not accumulate.
     ///
-    /// A page gets on by the time between the first of its endings and the last. Twice as fast as the clock is fast enough, whatever has
-    /// heaped up while the clock was watched. Where so much ends at once that a page gets on less than it takes, half of the time is rest.
+    /// A page's progress is the time between its first and last expiry. Progressing twice as fast as the clock is
+    /// enough, even with a backlog from a period in which the clock was not trusted. If so many values expire at once
+    /// that a page takes longer than its progress, the scan pauses for half of the time.
     private var restAfterExpired: Instant {
         let most = self.now.rest(3, since: self.expiry.beganAt)
         guard let passed = self.expiry.progressMilliseconds else { return most }
@@ -124,7 +128,7 @@ extension Node {
         return min(most, self.expiry.beganAt.advanced(by: span / 2))
     }
 
-    /// Whether all of them that have expired may be removed for good.
+    /// Whether every expired version among `siblings` may be removed permanently.
     func believesExpiries(of siblings: Siblings) -> Bool {
         let since = self.clocks.watch.isSteady(at: self.now) ? nil : self.clocks.watch.evenSince
         return siblings.versions.allSatisfy {
@@ -133,7 +137,7 @@ extension Node {
         }
     }
 
-    /// What expired before this is removed, where the clock can be believed.
+    /// The cutoff for removal. Values that expired before it are removed, provided that the clock is trusted.
     func collectedBefore(_ now: Now) -> WallTime {
         let delay = UInt64(max(0, self.options.deletion.expiryDelay.wholeMilliseconds))
         let time = self.removalTime(inCluster: now).milliseconds

@@ -3,28 +3,29 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// Reporting that values have changed or expired, as long as somebody wants to hear it.
+/// The state for reporting changed and expired values while there are subscribers.
 ///
-/// Of a key's owners the first that can be reached reports its expiry. So one that just went or came may do so twice, or not at all.
+/// The first reachable owner of a key reports its expiry. If an owner has just failed or returned, an expiry may be
+/// reported twice or not at all.
 struct ExpiryNotices {
-    /// The most keys of one look.
+    /// The maximum number of keys in one scan.
     static let countMax = 1_000
     static let interval = TimeSpan.milliseconds(500)
 
     var until = Instant.start
     /// Whether a node has tracking clients, so that every stored change is reported too.
     var reportsStored = false
-    /// Where the next look begins, which is none before that moment.
+    /// Where the next scan begins in the expiry index. `lookAt` is the earliest time for that scan.
     var place = EndingPlace(.firstExpiry)
     var lookAt = Instant.start
-    /// What the look under way is about.
+    /// The cutoff time of the scan in flight; nil if there is none.
     var moment: WallTime?
 
     func areWanted(at now: Instant) -> Bool { self.reportsStored || now < self.until }
 }
 
 extension Node {
-    /// Somebody wants to hear it for so long from now on.
+    /// Enables change and expiry notices for `span` from now.
     mutating func notify(for span: TimeSpan) {
         self.beginExpiryNotices()
         self.notices.until = self.now.instant.advanced(by: span)
@@ -37,7 +38,7 @@ extension Node {
 
     mutating func reportStored(_ change: RecordChange, of name: ObjectName) {
         let footprint = change.footprints.new
-        // The index of expiries has only the earliest one among siblings.
+        // The expiry index has only the earliest expiry among a key's siblings.
         let end = self.mergesByRules(in: name.bucket) ? footprint.endByRules : footprint.end
         let isUnindexed = footprint.hasMixedEnds && end != .max && end > self.now.wall.milliseconds
         let expiry = isUnindexed ? WallTime(milliseconds: end) : nil
@@ -50,8 +51,8 @@ extension Node {
         self.notices.place = EndingPlace(Ending(rawValue: max(1, self.now.wall.milliseconds)))
     }
 
-    /// Reports an acknowledged write. The node that its client asked does that, and not the coordinator: so it is reported once, also while some
-    /// nodes run a version that reports nothing.
+    /// Reports an acknowledged write. This is done by the node that received the request, not by the coordinator. The
+    /// write is therefore reported exactly once, even while some nodes run a version without notices.
     mutating func announce(_ request: ClientRequest, _ target: ReplyTarget) {
         guard self.now.instant < self.notices.until || Change.mayUnblock(request.metadata),
             case .write(let write) = request
@@ -63,7 +64,7 @@ extension Node {
         }
     }
 
-    /// Looks for what has ended since the last time.
+    /// Scans for keys that have expired since the previous scan.
     mutating func noticeExpired() {
         guard self.notices.areWanted(at: self.now.instant), self.notices.moment == nil, !self.isTimeDisputed,
             self.now.instant >= self.notices.lookAt
@@ -74,7 +75,7 @@ extension Node {
         self.store(.endings(self.diskTag(.expiry(.notice)), range))
     }
 
-    /// The disk has named some.
+    /// Handles a page of the expiry index, and reports the keys for which this node is responsible.
     mutating func onNoticesListed(_ outcome: StorageOutcome) {
         guard let moment = self.notices.moment else { return }
         self.notices.moment = nil
@@ -86,7 +87,7 @@ extension Node {
             return
         }
         let place = page.nextEnding ?? EndingPlace(Ending(rawValue: moment.milliseconds + 1))
-        // A clock that was set back would tell all once more.
+        // Never move backward, or a clock that was set back would cause duplicate notices.
         self.notices.place = place.ending < self.notices.place.ending ? self.notices.place : place
         if page.isComplete { self.notices.lookAt = self.now.instant.advanced(by: ExpiryNotices.interval) }
         let names = page.entries.map(\.name).filter { name in

@@ -7,14 +7,14 @@ import GyreMessages
 /// it stays until it is copied back.
 struct LingeringTombstones {
     private static let countMax = 65_536
-    /// The most that are sent after one listing.
+    /// The maximum number of tombstones sent after one listing.
     private static let batchMax = 1_024
     /// A tombstone that has been sent is sent again after this multiple of the first delay.
     private static let repeatFactor: Int64 = 6
 
     private var dueAt: [TombstoneMark: Instant] = [:]
 
-    /// Notes the complete list of a range of tokens, and returns the tombstones that have been listed for too long.
+    /// Takes the complete listing of a token range, and returns the tombstones that have been listed for too long.
     mutating func takeDue(
         among listed: [RoundEntry], from: Token, through last: Token, at now: Instant, delay: TimeSpan
     )

@@ -5,7 +5,7 @@ import GyreStorage
 
 /// What tombstone collection needs from its node.
 protocol TombstoneHost: NodeContext, ~Copyable {
-    /// The members of all regions, sorted. Each of them may store something older than a tombstone.
+    /// The members of all regions, sorted. Any of them may store a version that is older than a tombstone.
     var collectors: [NodeID] { get }
     /// A hash of the members and rings of all regions. A round ends if it changes.
     var collectionView: UInt64 { get }
@@ -56,7 +56,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
     /// This node's part in a round, whichever node leads it.
     private var part: TombstonePart?
     private var lingering = LingeringTombstones()
-    /// Counts the hints that were stored here or read from other nodes. Each may contain a deleted value.
+    /// Counts the hints that were stored here or read from other nodes. Any hint may contain a deleted value.
     private var hintsMet: UInt64 = 0
     /// The tags of the reads that have seen a hint, and may still pass its record on.
     private var hintReaders: [UInt64] = []
@@ -97,7 +97,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
             waiting: members)
         self.round = round
         let options = host.options.deletion
-        // All lists together hold sixteen times the most of one.
+        // Limit the combined size of all members' lists to 16 × `countMax`.
         let most = min(options.countMax, options.countMax * 16 / members.count)
         self.count = max(min(options.countLeast, most), min(self.count, most))
         self.tellCollectors(
@@ -112,7 +112,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         self.onMessage(from: host.me, message, &host)
     }
 
-    /// A member has answered the leader, which this node may be.
+    /// Handles a member's answer on the leader. The member may be this node.
     private func onAnswer(from node: NodeID, _ message: TombstoneMessage, _ host: inout Host) {
         guard let round = self.round, round.number == message.round, round.waiting.contains(node) else {
             return
@@ -130,7 +130,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         if round.isListing { self.compareLists(&host) } else { self.dropTombstones(&host) }
     }
 
-    /// All lists are here: only what all owners have alike goes on.
+    /// Called when all lists have arrived. Continues with the tombstones that are identical on all their owners.
     private func compareLists(_ host: inout Host) {
         guard var round = self.round else { return }
         var all: [TombstoneMark] = []
@@ -138,7 +138,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         for (node, marks) in round.lists.sorted(by: { $0.key < $1.key }) {
             for mark in marks where mark.token <= round.last && all.count < TombstoneMark.countMax {
                 let owners = rings.flatMap { $0.owners(of: $0.partition(of: mark.token)) }
-                // The first owner's list names each tombstone once.
+                // Take each tombstone from its first owner's list only, to avoid duplicates.
                 guard owners.first == node,
                     owners.dropFirst().allSatisfy({ round.lists[$0].map { $0.holds(mark) } ?? false })
                 else { continue }
@@ -146,7 +146,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
                 for owner in owners { round.drops[owner, default: []].append(mark) }
             }
         }
-        // What many deletes leave must not take the machine from clients at once, and yet not grow for ever.
+        // Adapt the list size gradually, so that a backlog neither slows clients suddenly nor grows without bound.
         let count = self.count
         self.count = round.last.rawValue < .max ? count + count / 8 + 1 : count - count / 8
         let isNothing = round.lists.values.allSatisfy(\.isEmpty)
@@ -172,11 +172,11 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         return host.options.deletion.retryInterval * Int64(round.members.count) / 2
     }
 
-    /// All are quiet: nothing older than the listed tombstones exists any more.
+    /// Tells the owners to drop the tombstones. All members have confirmed that no older version exists.
     private func dropTombstones(_ host: inout Host) {
         guard let round = self.round else { return }
         self.advance(upTo: round.last)
-        // Clients who delete much come first: what they leave can wait.
+        // Pause in proportion to the round's duration, because clients have priority over collection.
         let pause = host.now.rest(3, since: round.began).since(host.now.instant)
         self.endRound(after: max(pause, self.spacing(after: round, host)), &host)
         for (node, marks) in round.drops.sorted(by: { $0.key < $1.key }) {
@@ -193,13 +193,13 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         self.from = Token(rawValue: last.rawValue &+ 1)
     }
 
-    /// Ends the round that this node leads, however far it is.
+    /// Ends the round that this node leads, in any phase, and schedules the next one after `span`.
     private func endRound(after span: TimeSpan, _ host: inout Host) {
         self.round = nil
         self.nextAt = host.now.instant.advanced(by: span)
     }
 
-    /// A connection of `node` has begun or ended: what was said over the one before it may be lost.
+    /// Abandons the round because a connection with `node` has opened or closed, so messages may have been lost.
     func interrupt(by node: NodeID, _ host: inout Host) {
         if self.round?.members.contains(node) ?? false {
             self.endRound(after: host.options.deletion.retryInterval, &host)
@@ -209,7 +209,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
 
     // MARK: - Taking part in a round
 
-    /// Another member, or this node itself, says something about a round.
+    /// Handles a message about a round, from another member or from this node.
     func onMessage(from node: NodeID, _ message: TombstoneMessage, _ host: inout Host) {
         switch message {
         case .list(let round, let view, let from, let countMax):
@@ -239,7 +239,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         host.say(part.leader, .tombstones(message))
     }
 
-    /// Takes no further part in the round, and says so.
+    /// Withdraws from the round and informs the leader.
     private func leaveRound(_ host: inout Host) {
         guard let part = self.part else { return }
         self.part = nil
@@ -260,7 +260,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         host.store(.endings(tag, .tombstones(from: from, after: nil, countMax: count)))
     }
 
-    /// The disk has listed tombstones; all that it shows is synced.
+    /// Handles the disk's list of tombstones. All listed tombstones are durable.
     private func onTombstonesListed(_ round: UInt64, _ outcome: StorageOutcome, _ host: inout Host) {
         guard let part = self.part, part.number == round else { return }
         guard case .listed(let page) = outcome else { return self.leaveRound(&host) }
@@ -272,16 +272,17 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         self.tellLeader(part, .listed(round: round, marks: marks.sorted(), last: last), &host)
     }
 
-    // MARK: - Ending what is under way
+    // MARK: - Waiting for operations in flight
 
     private func beginEnding(_ host: inout Host) {
-        // What the disk was asked before, it has done when it answers this: who is banned is on it by then, and can never be forgotten.
+        // This listing is a barrier: when the disk answers it, all earlier requests are complete. In particular, the
+        // removal of members is then durable.
         let tag = host.diskTag(.tombstones(.barrier))
         host.store(.endings(tag, .tombstones(from: Token(rawValue: .max), after: nil, countMax: 1)))
         self.part?.setPhase(.ending(host.tagsHoldingRecords, isSecond: false))
     }
 
-    /// Goes on as far as what is under way allows; wanted with every tick.
+    /// Leads a round if one is due, and advances this node's part as operations finish. Called on every tick.
     func onTick(_ host: inout Host) {
         if !self.hintReaders.isEmpty {
             self.hintReaders.removeAll { !host.isInFlight($0) }
@@ -297,11 +298,11 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
                 return
             }
             if isSecond { return self.sendMarkers(part, &host) }
-            // What is over may have left something to the disk.
+            // The finished operations may have left storage requests in flight.
             self.part?.setPhase(.ending(host.diskWorkTags, isSecond: true))
         case .marked:
             guard host.collectors.allSatisfy({ part.markers.contains($0) }) else { return }
-            // What came before the markers may still wait for the disk.
+            // Records that arrived before the markers may still be waiting for the disk.
             self.part?.setPhase(.settling(host.tagsHoldingReceivedRecords))
         case .settling(let tags):
             let left = tags.filter { host.isInFlight($0) }
@@ -315,13 +316,13 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         }
     }
 
-    /// Sends the marker to everybody once nothing here can be older than the tombstones that are listed.
+    /// Sends the marker to every member once this node can have no version older than the listed tombstones.
     private func sendMarkers(_ part: TombstonePart, _ host: inout Host) {
         let members = host.collectors
         guard part.view == host.collectionView, host.mayCollect, members.allSatisfy({ host.canTell($0) }) else {
             return self.leaveRound(&host)
         }
-        // Hints go home by themselves, and with them what was read from those of others.
+        // Wait until local hints are delivered and the reads that saw other nodes' hints have ended.
         guard !host.hasHints, self.hintReaders.isEmpty else { return }
         self.part?.hintsMet = self.hintsMet
         self.part?.setPhase(.marked)
@@ -329,13 +330,14 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         self.onMessage(from: host.me, .marker(round: part.number), &host)
     }
 
-    /// Whether no hint was met since the own marker, and the members are the same.
+    /// Whether the membership is unchanged and no hint was stored or read since this node sent its marker.
     private func isStillQuiet(_ part: TombstonePart, _ host: borrowing Host) -> Bool {
         part.view == host.collectionView && host.mayCollect && !host.hasHints
             && part.hintsMet == self.hintsMet
     }
 
-    /// The get or hold with `tag` was told what a hint says, which may be older than a tombstone that all owners have.
+    /// Records that the get or lock operation `tag` has read a hint. The hint may be older than a tombstone that all
+    /// owners have.
     func noteHintRead(by tag: UInt64) {
         self.hintsMet &+= 1
         self.hintReaders.append(tag)
@@ -343,7 +345,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
 
     // MARK: - Removing
 
-    /// Removes or joins those of the `listed` records that the leader names, where nothing was written since.
+    /// Removes or joins the `listed` records that match the leader's `marks`, unless they were written since.
     private func removeTombstones(_ listed: [RoundEntry], _ marks: [TombstoneMark], isLedHere: Bool, _ host: inout Host)
     {
         var wanted = marks.sorted()[...]
@@ -365,7 +367,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         }
     }
 
-    /// Handles the reply to a storage request of this type.
+    /// Handles the disk's reply to a request about tombstones.
     func onDiskReply(_ work: TombstoneWork, _ outcome: StorageOutcome, _ host: inout Host) {
         switch work {
         case .list(let round): self.onTombstonesListed(round, outcome, &host)
@@ -391,7 +393,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
 }
 
 extension [TombstoneMark] {
-    /// Whether the sorted list names `mark`.
+    /// Whether the list, which must be sorted, contains `mark`.
     fileprivate func holds(_ mark: TombstoneMark) -> Bool {
         var (low, high) = (0, self.count)
         while low < high {

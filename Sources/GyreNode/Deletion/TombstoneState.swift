@@ -2,32 +2,34 @@ package import GyreBase
 import GyreMessages
 import GyreStorage
 
-/// How what is left of deleted and expired objects is collected.
+/// Options for the garbage collection of tombstones and expired values.
 package struct DeletionOptions: Sendable {
-    /// With more members than this, rounds without a backlog are half a `retryInterval` per member apart.
+    /// In a larger cluster, the pause between rounds without a backlog is half a `retryInterval` per member.
     static let unspacedMembersMax = 5
-    /// The most records whose siblings one owner joins after a round. The others wait for a later round.
+    /// The maximum number of records whose siblings one owner joins after a round. The others wait for a later round.
     static let joinsMax = 64
 
-    /// How long the leader waits after a round that found nothing to collect, so that members are not asked for nothing.
+    /// The pause after a round that found no tombstones. It avoids needless messages to the members.
     package var restInterval = TimeSpan.seconds(10)
-    /// How long it waits after one that failed, or found what not all owners have yet.
+    /// The pause after a round that failed, or that found only tombstones that some owners lack.
     package var retryInterval = TimeSpan.seconds(1)
-    /// When a round is given up. What is under way ends by the longest deadline of a client.
+    /// The timeout of a round. The operations that a round waits for end within the longest client deadline.
     package var roundTimeout = TimeSpan.seconds(120)
-    /// A tombstone that rounds have left in place for so long is sent to the other regions. Nil leaves it to the periodic comparison.
+    /// A tombstone that rounds have not removed within this time is sent to the other regions. If nil, only the
+    /// periodic comparison sends it.
     package var lingerDelay: TimeSpan? = .seconds(10)
-    /// The tombstones that one owner names in a round: so many while there are no more, and up to the latter when they grow.
+    /// The limit on the tombstones that one owner lists in a round. It starts at `countLeast`, and grows to `countMax`
+    /// while there is a backlog.
     package var countLeast = 4_096
     package var countMax = 32_768
-    /// How long after its time a value is taken out: longer than clocks differ, so that all replicas agree that it is over.
+    /// The delay between a value's expiry and its removal. It exceeds the clock skew, so that all replicas agree that
+    /// the value has expired.
     package var expiryDelay = TimeSpan.seconds(120)
-    /// Objects whose expired values are taken out at a time.
+    /// The maximum number of objects whose expired values are removed in one batch.
     package var expiredMax = 1_024
     /// How often a node looks for expired values.
     package var expiryInterval = TimeSpan.seconds(1)
 
-    /// The defaults.
     package init() {}
 }
 
@@ -38,9 +40,9 @@ typealias ListedTombstone = (name: ObjectName, digest: RecordDigest?)
 struct RoundEntry {
     let name: ObjectName
     let digest: RecordDigest
-    /// What all owners must have alike.
+    /// The identifier of the record, which must be identical on all owners.
     let mark: TombstoneMark
-    /// Whether it is dropped; otherwise it is joined into one version.
+    /// Whether the round drops the record. Otherwise its siblings are joined into one version.
     let isDropped: Bool
 }
 
@@ -51,47 +53,47 @@ struct TombstoneRound {
     let members: [NodeID]
     let from: Token
     let began: Instant
-    /// Who has not answered the last question, and whether that was for lists.
+    /// The members that have not answered in the current phase. `isListing` tells whether that is the listing phase.
     var waiting: [NodeID]
     var isListing = true
-    /// By member: what it listed.
+    /// The tombstones that each member has listed.
     var lists: [NodeID: [TombstoneMark]] = [:]
-    /// The token up to which all lists are whole.
+    /// The token up to which all lists are complete.
     var last = Token(rawValue: .max)
-    /// What is dropped when all have said yes: by owner.
+    /// The tombstones that each owner drops once all members have confirmed the round.
     var drops: [NodeID: [TombstoneMark]] = [:]
 
     /// Whether the lists had room for the tombstones of the whole ring.
     var coversRing: Bool { self.from.rawValue == 0 && self.last.rawValue == .max }
 }
 
-/// The part that this node takes in a round, whoever leads it.
+/// This node's state as a participant in a round, whichever node leads it.
 struct TombstonePart {
-    /// How far it is.
     enum Phase {
-        /// The disk lists, or the leader has the list.
+        /// The disk is listing tombstones, or the list has been sent to the leader.
         case listing
-        /// Waits for the end of what was under way when the leader had all lists; then once more for what that has left to the disk.
+        /// Waiting for the operations that were in flight when the leader had all lists. A second pass then waits for
+        /// the storage requests that they left.
         case ending([UInt64], isSecond: Bool)
-        /// Has sent its marker; waits for those of the others.
+        /// This node has sent its marker and is waiting for the other members' markers.
         case marked
-        /// Waits until the disk has done all that came before the markers.
+        /// Waiting for the disk to store the records that arrived before the markers.
         case settling([UInt64])
-        /// Has told the leader that all is quiet, and takes its order.
+        /// This node has confirmed the round and is waiting for the leader's `drop` message.
         case quiet
     }
 
     let number: UInt64
     let leader: NodeID
     let view: UInt64
-    /// Where the lists of the round begin.
+    /// The token at which the round's lists begin.
     let from: Token
     private(set) var phase = Phase.listing
-    /// The own tombstones of the round, in storage order.
+    /// The local tombstones in this round, in storage order.
     private(set) var listed: [RoundEntry] = []
-    /// Whose markers are here.
+    /// The members whose markers have arrived.
     var markers: [NodeID] = []
-    /// `TombstoneCollector.hintsMet` when the own marker was sent.
+    /// The value of `TombstoneCollector.hintsMet` when this node sent its marker.
     var hintsMet: UInt64 = 0
 
     // Swift 6.3.1 leaks the previous value if a noncopyable type such as `Node` assigns a property through an optional,

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// A journal of which an owner lacks entries.
+/// Identifies a journal and an owner that has missed some of its entries.
 struct JournalLag: Hashable {
     let node: NodeID
     let name: ObjectName
@@ -20,7 +20,7 @@ struct CatchUps {
         var entries = CircularBuffer<(name: ObjectName, due: Instant)>()
     }
 
-    /// The most catch-ups that can wait.
+    /// The maximum number of queued catch-ups.
     static let queuedMax = 65_536
     /// No catch-up begins while this many journals are being sent.
     static let transfersMax = 4
@@ -34,7 +34,7 @@ struct CatchUps {
     /// The catch-ups whose write is in flight.
     private var begun: [(lag: JournalLag, id: RequestID)] = []
     private var sequence: UInt64 = 0
-    /// The client in the request IDs of these writes.
+    /// The client ID that catch-up writes use in their request IDs.
     let client: UInt64
 
     init(client: UInt64) { self.client = client }
@@ -91,7 +91,8 @@ struct CatchUps {
 
     mutating func removeEmptyQueues() { self.queues.removeAll { $0.entries.isEmpty } }
 
-    /// How many journals the owners lack, and for how long. An owner can appear several times.
+    /// For each owner, the number of journals that it is behind on, and for how long. An owner can appear several
+    /// times.
     func backlogs(at now: Instant) -> [(node: NodeID, count: Int, age: TimeSpan)] {
         var backlogs: [(node: NodeID, count: Int, age: TimeSpan)] = []
         for queue in self.queues {

@@ -4,35 +4,35 @@ import NIOCore
 
 /// How hints are delivered (hinted handoff, Dynamo §4.6).
 package struct HandoffOptions: Sendable {
-    /// Hints of one target on their way at once.
+    /// The maximum number of hints in flight to one target.
     package var batchMax = 128
-    /// Bytes of the records of one batch; the first record always fits.
+    /// The maximum total size of the records in one batch. A batch always includes at least one record.
     package var batchBytesMax = 256 << 10
-    /// Bytes delivered to one target in a second at most, so that a node that comes back is not flooded.
+    /// The maximum bytes per second delivered to one target, so that a returning node is not flooded.
     package var bytesPerSecond = 16 << 20
-    /// Over how long a backlog is spread, so that clients hardly notice.
+    /// The time over which the delivery of a backlog is spread, to limit the effect on clients.
     package var drainSpan = TimeSpan.seconds(50)
-    /// Hints delivered to one target in a second at least, however few are kept.
+    /// The minimum delivery rate per target, which applies to small backlogs.
     package var hintsPerSecondMin = 250
     /// How long a delivery waits for its acknowledgement.
     package var timeout = TimeSpan.seconds(2)
-    /// How long a target is left alone after a delivery failed.
+    /// The delay before retrying a target after a failed delivery.
     package var retryDelay = TimeSpan.seconds(1)
 
-    /// The defaults.
     package init() {}
 }
 
-/// One hint on its way to the owners that lack it.
+/// A hint in flight to the owners that lack it.
 struct HintDelivery {
-    /// Whom the hint is kept for.
+    /// The node for which the hint is stored.
     let target: NodeID
     let name: ObjectName
-    /// The digest of what was sent; the hint is dropped only if it is still the same.
+    /// The digest of the record that was sent. The hint is dropped only if it still has this digest.
     let digest: RecordDigest
-    /// Who has not acknowledged yet: the target, or the owners of today when the target is none any more.
+    /// The receivers that have not acknowledged yet. The receiver is the target, or all current owners if the target no
+    /// longer owns the key.
     var waiting: [NodeID]
-    /// The state of the ring that it was begun under.
+    /// The ring generation when the delivery began.
     let generation: UInt64
     let deadline: Instant
 }
@@ -42,38 +42,38 @@ struct HintTarget {
     let node: NodeID
     /// Batches continue after this object; nil to begin at the first.
     var cursor: ObjectName?
-    /// Whether a listing is awaited.
+    /// Whether a request to list the hints is in flight.
     var isListing = false
-    /// Whether a hint was kept since the listing was asked for: it may have looked before, and come back late.
+    /// Whether a hint was stored after the listing was requested. The listing may not include that hint.
     var hasNews = false
-    /// Deliveries not acknowledged and drops not reported.
+    /// The number of unacknowledged deliveries and unfinished drops.
     var inFlight = 0
-    /// Whether the batch under way is the last one of this round.
+    /// Whether the current batch is the last of this pass over the hints.
     var isLast = false
-    /// Whether a delivery of this round failed.
+    /// Whether a delivery has failed in this pass.
     var hasFailed = false
-    /// Not before this time.
+    /// The earliest time for the next batch.
     var nextAt = Instant.start
-    /// When the batch under way was begun.
+    /// When the current batch began.
     var beganAt = Instant.start
-    /// Bytes and hints of the batch under way.
+    /// The size of the current batch, in bytes and in hints.
     var bytes = 0
     var count = 0
-    /// The most hints that were left after a drop, since the target was noted.
+    /// The largest backlog, in hints, that a drop has reported for this target.
     var most: UInt64 = 0
 
-    /// How many hints a second bring the backlog home within the span that it is spread over.
+    /// The rate, in hints per second, that delivers the backlog within `drainSpan`.
     func rate(_ options: HandoffOptions) -> Int {
         let seconds = max(1, options.drainSpan.wholeMilliseconds / 1_000)
         return max(options.hintsPerSecondMin, 1, Int(clamping: self.most / UInt64(seconds)))
     }
 
-    /// How many hints the next batch may have: what its pace brings in a twentieth of a second.
+    /// The maximum number of hints in the next batch: 50 ms worth at the current rate.
     func batchMax(_ options: HandoffOptions) -> Int {
         min(options.batchMax, max(1, self.rate(options) / 20))
     }
 
-    /// How long after its beginning the batch under way is followed by the next.
+    /// The minimum time from the start of the current batch to the start of the next.
     func pace(_ options: HandoffOptions) -> TimeSpan {
         let byCount = Int64(self.count) * 1_000_000_000 / Int64(self.rate(options))
         let byBytes = Int64(self.bytes) * 1_000_000_000 / Int64(max(1, options.bytesPerSecond))

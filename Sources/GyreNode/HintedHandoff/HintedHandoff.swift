@@ -7,7 +7,7 @@ import NIOCore
 
 /// What hinted handoff needs from its node.
 protocol HandoffHost: NodeContext, ~Copyable {
-    /// Changes with the state of the ring.
+    /// A number that changes whenever the ring's state changes.
     var ringGeneration: UInt64 { get }
     /// Whether comparisons must pause in favor of clients.
     var mustYield: Bool { get }
@@ -45,17 +45,17 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     private var authors: [NodeID: NodeID] = [:]
     private var catchUps: CatchUps
     private var missedWrites = MissedWrites()
-    /// The nodes that the document `missedWrites` on disk names.
+    /// The nodes listed in the `missedWrites` document on disk.
     private var storedMissedNodes: [NodeID]
 
-    /// Resumes the work that the disk records. `client` identifies the node's own writes in this incarnation.
+    /// Resumes the work recorded on disk. `client` is the client ID for the node's own writes in this incarnation.
     init(_ recovered: RecoveredState, _ options: NodeOptions, me: NodeID, incarnation: UInt64, client: UInt64) {
         self.targets = recovered.hints.map(\.target).sorted().map { HintTarget(node: $0) }
         self.deliveries = SlotTable(kind: .delivery, incarnation: incarnation)
         self.catchUps = CatchUps(client: client)
         self.storedMissedNodes = recovered.missedWrites.map(MissedWrites.nodes(in:)) ?? []
         let partitionCount = options.partitionCount
-        // Nodes begin at different partitions, or they would send the same records at the same time.
+        // Each node begins at a different partition, so that nodes do not send the same records at the same time.
         let first = Int(StableHash.xxh3(me.rawValue, seed: 0) % UInt64(partitionCount))
         for node in self.storedMissedNodes {
             for step in 0..<partitionCount { self.missedWrites.note((first + step) % partitionCount, for: node) }
@@ -94,7 +94,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     private func index(of node: NodeID) -> Int? { self.targets.firstIndex { $0.node == node } }
 
-    /// Ends the pauses between batches, which were computed for another pace.
+    /// Cancels the pauses between batches after the configured pace has changed.
     func endPauses(at now: Instant) {
         for index in self.targets.indices { self.targets[index].nextAt = min(self.targets[index].nextAt, now) }
     }
@@ -133,7 +133,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         }
     }
 
-    /// Keeps a hint of this node's own.
+    /// Stores a hint for `target` on the local disk.
     func keepHint(for target: NodeID, _ name: ObjectName, _ record: ByteBuffer, _ host: inout Host) {
         host.adoptFormat(of: record)
         let tag = host.diskTag(.hint(.store(target: target, name)))
@@ -141,7 +141,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         host.store(.hint(tag, hint))
     }
 
-    /// Handles the reply to a storage request of this type.
+    /// Handles the disk's reply to a request about hints.
     func onDiskReply(_ work: HintWork, _ outcome: StorageOutcome, _ host: inout Host) {
         switch work {
         case .store(let target, let name):
@@ -163,13 +163,13 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     // MARK: - Delivering hints
 
-    /// Delivers hints and begins catch-ups. Called with every tick.
+    /// Delivers hints and begins catch-ups. Called on every tick.
     func onTick(_ host: inout Host) {
         self.deliverHints(&host)
         self.continueCatchUps(&host)
     }
 
-    /// Begins a batch for every target that can take one.
+    /// Begins a batch for every target that is ready for one.
     private func deliverHints(_ host: inout Host) {
         for index in self.targets.indices {
             let target = self.targets[index]
@@ -188,7 +188,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         }
     }
 
-    /// Whether `node` is a member that owns ranges; only then are its hints its own.
+    /// Whether `node` is in the ring, or in either ring during a change. Otherwise its hints go to the current owners.
     private func isOwner(_ node: NodeID, _ host: borrowing Host) -> Bool {
         host.ring.members.contains { $0.node == node }
             || host.otherRing?.members.contains { $0.node == node } ?? false
@@ -202,7 +202,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
             return self.deliveryEnded(target, failed: true, &host)
         }
         if page.entries.isEmpty, self.targets[index].cursor == nil, !self.targets[index].hasNews {
-            // A hint that is being kept right now puts its target back when it is durable.
+            // If a hint is being stored right now, `onHintStored` adds the target again.
             self.targets.remove(at: index)
             return
         }
@@ -215,7 +215,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
             if let digest = entry.digest {
                 self.deliver(entry.name, entry.record, digest, of: target, &host)
             } else {
-                // The hint is unreadable, so a comparison has to bring its target what it lacks.
+                // The hint is unreadable, so anti-entropy must deliver the write instead.
                 host.counters.corruptRecords += 1
                 self.noteMissedWrite(entry.name, by: target, &host)
                 self.drop(entry.name, nil, of: target, &host)
@@ -228,7 +228,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         _ name: ObjectName, _ record: ByteBuffer, _ digest: RecordDigest, of target: NodeID, _ host: inout Host
     ) {
         let owners = host.allOwners(of: name.token)
-        // Who was an owner when the hint was kept may be none now: then it is owed to all owners of today.
+        // If the target no longer owns the key, all current owners receive the hint.
         let receivers = owners.contains(target) ? [target] : owners
         guard !receivers.isEmpty else { return self.deliveryEnded(target, failed: true, &host) }
         let tag = self.deliveries.insert(
@@ -267,7 +267,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         host.store(.hint(tag, .drop(target: target, name, digest: digest)))
     }
 
-    /// One delivery is over; with the last of a batch the next may begin, at the pace of the backlog.
+    /// Accounts for a finished delivery. After the last delivery of a batch, schedules the next batch.
     private func deliveryEnded(_ target: NodeID, failed: Bool, _ host: inout Host) {
         guard let index = self.index(of: target) else { return }
         self.targets[index].inFlight = max(0, self.targets[index].inFlight - 1)
@@ -285,7 +285,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         }
     }
 
-    /// Gives up deliveries that were not acknowledged in time; they are tried again.
+    /// Fails the deliveries that were not acknowledged in time. Their hints are retried later.
     func expireDeliveries(_ host: inout Host) {
         let now = host.now
         var found: [Int] = []
@@ -295,7 +295,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         }
     }
 
-    /// `node` can no longer be reached: nothing is awaited from it.
+    /// Fails the deliveries that wait for `node`, which has become unreachable.
     func failDeliveries(to node: NodeID, _ host: inout Host) {
         var found: [Int] = []
         self.deliveries.indices(into: &found) { $0.waiting.contains(node) }
@@ -376,7 +376,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         return !others.isEmpty
     }
 
-    /// Begins the comparisons that can begin; wanted with every tick.
+    /// Begins the comparisons that are due. Called on every tick.
     func compareMissedWrites(_ host: inout Host) {
         for node in self.missedWrites.nodes {
             if host.isRemoved(node) {
@@ -418,8 +418,8 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         self.compareMissedWrites(&host)
     }
 
-    /// Writes to disk which nodes need comparisons after a restart. `CatchUps` exist only in memory, so an unreachable node that
-    /// is owed any counts too.
+    /// Persists the list of nodes that need comparisons after a restart. `CatchUps` exist only in memory, so the list
+    /// includes unreachable nodes that have queued catch-ups.
     private func storeMissedNodes(_ host: inout Host) {
         guard host.options.exchange.comparesMissedWrites else { return }
         var nodes = self.missedWrites.nodes

@@ -9,7 +9,7 @@ package import NIOCore
 package struct MissedWrites: Sendable {
     private struct Target {
         let node: NodeID
-        /// Partitions that wait for a comparison, in the order in which they will get one.
+        /// The partitions that wait for a comparison, in FIFO order.
         var queue = CircularBuffer<Int>()
         /// The same partitions as a set.
         var queued: Set<Int> = []
@@ -17,14 +17,13 @@ package struct MissedWrites: Sendable {
         var retryAt = Instant.start
     }
 
-    /// The most comparisons with one node at a time.
+    /// The maximum number of concurrent comparisons with one node.
     package static let comparisonsMax = 4
-    /// How long a node is left alone after a comparison with it has failed.
+    /// The delay before retrying a node after a failed comparison.
     package static let retryDelay = TimeSpan.milliseconds(500)
 
     private var targets: [Target] = []
 
-    /// No node has missed anything.
     package init() {}
 
     /// The nodes that have missed writes.
@@ -77,7 +76,7 @@ package struct MissedWrites: Sendable {
         if self.targets[index].comparisonsInFlight == 0 { self.targets.remove(at: index) }
     }
 
-    /// What `gyre status` is told.
+    /// The counters for `gyre status`.
     var counters: [StatusReport.Counter] {
         self.nodes.map { node in
             StatusReport.Counter(
@@ -95,7 +94,7 @@ package struct MissedWrites: Sendable {
         return bytes
     }
 
-    /// The nodes that a document names.
+    /// Decodes the nodes from a `missedWrites` document.
     package static func nodes(in document: ByteBuffer) -> [NodeID] {
         var bytes = document
         var nodes: [NodeID] = []
