@@ -4,16 +4,17 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Issues a node's ballots, and keeps the lease that stands in for its promises after a restart. A value inside the node.
+/// Issues a node's ballots, and maintains the leased ceiling that replaces its promises after a restart.
 ///
 /// The counter is in nanoseconds. It exceeds every ballot that the node has seen, is never behind the cluster time, and
 /// advances with the monotonic clock. Safety does not depend on these clocks: a low ballot only costs a second attempt.
 struct BallotCounter {
-    /// How far a new ceiling lies above the ballot that needed it. It is renewed when half of that is left.
+    /// The distance from a ballot to the new ceiling leased for it. The lease is renewed when half of this distance
+    /// remains.
     private static let leaseSpan: UInt64 = 2_000_000_000
-    /// The other nodes are told the counter if it is this far ahead of the cluster time.
+    /// The counter is sent to the other nodes if it is this far ahead of the cluster time.
     private static let leadMax: UInt64 = 50_000_000
-    /// The cluster time counts up to the year 2262, which leaves half of the range after any wrong clock.
+    /// Caps the cluster time at the year 2262, so that half of the counter's range remains even after a wrong clock.
     private static let wallMillisecondsMax = UInt64(Int64.max) / 1_000_000
 
     private let proposer: UInt64
@@ -30,7 +31,8 @@ struct BallotCounter {
     /// A new ballot must exceed this, because the tombstone of a write with this ballot may have been removed.
     private var tombstoneFloor = WriteBallot.zero
 
-    /// `document` is what `lease` returned last in an earlier life. `incarnation` identifies this life of this node.
+    /// `document` contains the last ceiling that an earlier incarnation stored. `incarnation` identifies this run of
+    /// the node.
     init(document: ByteBuffer?, incarnation: UInt64, at now: Instant) {
         let ceiling = document.flatMap { $0.getInteger(at: $0.readerIndex, as: UInt64.self) } ?? 0
         self.proposer = incarnation & ~1
@@ -47,13 +49,13 @@ struct BallotCounter {
     /// Whether this node has ever issued or promised a ballot.
     var isInUse: Bool { self.lastIssued > 0 || self.requestedCeiling > 0 }
 
-    /// The present value.
+    /// The counter's current value.
     mutating func reading(at now: Now) -> UInt64 {
         self.observe(Self.nanoseconds(now.wall), at: now.instant)
         return max(self.advanced(to: now.instant), self.lastIssued)
     }
 
-    /// Whether the other nodes cannot tell the counter from the cluster time.
+    /// Whether the counter is so far ahead of the cluster time that the other nodes must be told its value.
     mutating func isAhead(at now: Now) -> Bool {
         self.reading(at: now) > Self.nanoseconds(now.wall) + Self.leadMax
     }
@@ -130,7 +132,7 @@ extension Node {
         self.send(node, .lock(.outbid(tag: tag, counter: counter)))
     }
 
-    /// The same if the counter has run ahead of the cluster time, as it does after a quick restart.
+    /// Tells a peer the counter if it has run ahead of the cluster time, as it does after a quick restart.
     mutating func shareBallotCounter(with node: NodeID) {
         guard self.ballots.counter.isInUse, self.ballots.counter.isAhead(at: self.now) else { return }
         self.tellBallotCounter(to: node)

@@ -7,11 +7,11 @@ import NIOCore
 
 /// A received record of a strict key on its way to the disk.
 struct BallotMerge {
-    /// Why the record may be stored.
+    /// The role of the record, which determines the promises that it must respect.
     enum Standing {
         /// Its sender counts the answer as the acceptance of its ballot.
         case proposal
-        /// The holder of the lock sent it with this tag.
+        /// A confirmation from the lock's holder, sent with this tag.
         case confirmation(holder: NodeID, tag: UInt64, changesVersions: Bool)
         /// A hint, a repair or a record of another region.
         case copy
@@ -25,7 +25,7 @@ struct BallotMerge {
         case chosen
     }
 
-    /// The most records that wait for the lock of one key.
+    /// The maximum number of records that wait for the lock of one key.
     static let waitingMax = 256
 
     let tag: StorageTag
@@ -40,7 +40,7 @@ struct BallotMerge {
 
 /// The rules by which an owner accepts records of strict keys (docs/internals/strict-keys.md).
 extension Node {
-    /// Takes over the merge of a record if promises apply to it. Returns false for any other record.
+    /// Handles the merge of a record to which promises apply. Returns false for any other record.
     mutating func mergesUnderBallot(
         _ entry: NamedRecord, tag: StorageTag, from source: MergeSource, receivedAt: WallTime?
     ) -> Bool {
@@ -60,7 +60,7 @@ extension Node {
         let ballot = Siblings.ballot(of: cluster, in: entry.record)
         if case .confirmation = standing {} else if ballot == .zero { return false }
         self.ballots.counter.observe(ballot.number, at: self.now.instant)
-        // After a switch back, a copy must not need a majority.
+        // Once a bucket is no longer strict, a copy must not need a majority.
         if case .copy = standing, !self.usesBallots(in: entry.name.bucket), self.ballots.promises[entry.name] == nil {
             return false
         }
@@ -79,8 +79,8 @@ extension Node {
                 return self.ballots.deferred.append(.storage(merge.tag.rawValue, .promised))
             }
             self.write(merge, isProposal: true, isBelowPromise: false)
-            // A new ballot can drop a value that other regions and the change feed have already been told.
-            // Other regions need the ballot in any case, or their records would differ.
+            // A new ballot can drop a value that was already sent to other regions and the change feed. Other regions
+            // need the ballot in any case, or their records would differ.
             if merge.ballot == current.ballot, changesVersions || self.isLinked { self.logChange(of: merge.name) }
             return
         }
@@ -142,7 +142,7 @@ extension Node {
         let check =
             isProposal || isBelowPromise
             ? BallotCheck(cluster: merge.cluster, isProposal: isProposal, isBelowPromise: isBelowPromise) : nil
-        // No transaction can be prepared for the key, so `store` has nothing to hold the request back for.
+        // Bypass `store`, which only delays requests for prepared transactions. This key cannot have one.
         self.effects.append(
             .store(
                 .merge(
@@ -154,7 +154,7 @@ extension Node {
     mutating func onProposalMerged(
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, bytes: Int, _ outcome: StorageOutcome
     ) {
-        // A lost disk may have had any record, so its successor can vouch for nothing.
+        // The lost disk may have had any record, so a rebuilding node's answer cannot count toward a majority.
         let isRebuilding = self.isRebuilding(name.token)
         let answer: ReplicateOutcome
         switch outcome {

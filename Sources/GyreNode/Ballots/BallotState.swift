@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Everything that a node keeps for strict keys (docs/internals/strict-keys.md). A value inside the node.
+/// A node's state for strict keys (docs/internals/strict-keys.md).
 struct BallotState {
     /// Work for the end of the step, so that no handler runs within another.
     enum Deferred {
@@ -14,11 +14,11 @@ struct BallotState {
         case lockRefused(UInt64)
         /// This node, as an owner, finds the ballot of its own lock too low.
         case outbid(UInt64)
-        /// The `SET` that held the lock of this key has ended, with a failure or not.
+        /// The `SET` that held the lock of this key has ended.
         case setEnded(ObjectName, hasFailed: Bool)
         /// The batch of the `SetQueue` with this number has its answer.
         case batchEnded(UInt64, ClientResponse)
-        /// The verification of the merge with this tag has ended; with the record that it read, if it succeeded.
+        /// The verification of the merge with this tag has ended. The record that it read is nil if it failed.
         case verified(UInt64, ByteBuffer?)
     }
 
@@ -27,10 +27,10 @@ struct BallotState {
     var pendingWrites = PendingWrites()
     var verifications = Verifications()
     var sets = SetQueues()
-    /// By key, the lock that further gets may join.
+    /// For each key, the lock that further gets may join.
     var sharedGets: [ObjectName: SharedGet] = [:]
     var deferred: [Deferred] = []
-    /// Nil unless the promise floor may stand for an open promise.
+    /// Nil unless the promise floor may cover a forgotten promise that is still open.
     var openFloor: OpenFloor?
     var failedSets = FailedSets()
 
@@ -41,7 +41,6 @@ struct BallotState {
 }
 
 extension Node {
-    /// Does the deferred work.
     mutating func continueBallots() {
         let work = self.ballots.deferred
         self.ballots.deferred = []
@@ -58,7 +57,6 @@ extension Node {
         }
     }
 
-    /// The invariants of strict keys.
     mutating func checkBallotInvariants() throws(InvariantViolation) {
         try require(self.ballots.deferred.isEmpty, "work for a strict key is left over at the end of a step")
         try self.ballots.sets.checkInvariants()

@@ -4,26 +4,26 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// What a lock on a strict key has beyond an ordinary one.
+/// The additional state of a lock on a strict key.
 struct StrictLock {
-    /// The cluster whose ballots it uses.
+    /// The cluster whose ballots the lock uses.
     let cluster: ClusterID
-    /// The ballot that its owners are asked to promise. It is issued when they are read.
+    /// The ballot that the owners are asked to promise. It is issued when the read begins.
     var ballot: WriteBallot?
     /// Whether the promises outlive the grants.
     var isFirm: Bool
-    /// Whether a record with its ballot may have left this node, and is not known to be chosen.
+    /// Whether a record with this ballot may have left this node, and is not known to be chosen.
     var hasProposed = false
-    /// The record that its owners are storing before the value is shown.
+    /// The record that the owners are confirming. The value is returned only after they have stored it.
     var confirming: ByteBuffer?
     /// The highest promise to another request that an owner has reported.
     var promised = WriteBallot.zero
-    /// Whether the read has found an open promise, and has left it to the write.
+    /// Whether the read found an open promise, and relies on the write to close it.
     var leavesPromiseOpen = false
     /// The cluster time before the first owner was read.
     var readAt = WallTime(milliseconds: 0)
 
-    /// Forgets everything about the grants that were given back.
+    /// Resets the state after the grants were released.
     mutating func restart() { self = StrictLock(cluster: self.cluster, isFirm: self.isFirm) }
 }
 
@@ -58,7 +58,7 @@ extension Node {
         self.send(node, .lock(.promise(request)))
     }
 
-    /// The lock's ballot is too low, and the counter has been raised. The read starts again.
+    /// Restarts the read after an owner has rejected the lock's ballot as too low. The counter has already been raised.
     mutating func onOutbid(_ tag: UInt64) {
         guard let index = self.locks.index(of: tag), self.locks[index].isAwaitingOwners else { return }
         guard self.now.instant < self.locks[index].deadline else { return self.failLock(index) }
@@ -67,7 +67,7 @@ extension Node {
         self.readAgain(index)
     }
 
-    /// An owner cannot read the key or store its confirmation.
+    /// Handles an owner's failure to read the key or to store its confirmation.
     mutating func onLockRefused(by node: NodeID, _ tag: UInt64) {
         guard let index = self.locks.index(of: tag) else { return }
         if self.locks[index].strict?.confirming == nil { return self.onLockedReadReply(from: node, tag, .overloaded) }
@@ -75,14 +75,14 @@ extension Node {
     }
 
     /// Makes sure that all owners of the lock store `record`, which is the merge of their answers. Returns true if they
-    /// do. Otherwise the lock continues when they have answered again.
+    /// already do. Otherwise the lock continues when they have answered again.
     mutating func isConfirmed(
         _ index: Int, _ record: ByteBuffer, stale: [(node: NodeID, stored: ByteBuffer)]
     ) -> Bool {
         guard let strict = self.locks[index].strict, let ballot = strict.ballot else { return true }
         if let confirmed = strict.confirming {
             self.locks[index].strict?.confirming = nil
-            // The stored ballot now does the work of the promise, which can therefore be withdrawn.
+            // The stored ballot now replaces the promise, which can therefore be withdrawn.
             self.locks[index].strict?.hasProposed = false
             if strict.hasProposed {
                 self.ballots.failedSets.remove(self.locks[index].name, upTo: ballot)
@@ -137,7 +137,7 @@ extension Node {
     ) {
         let name = self.locks[index].name
         let record = siblings.encoded
-        // Storing takes longer than reading, and a long journal takes its time.
+        // Extend the timeout, because storing takes longer than reading, especially for a long journal.
         self.locks[index].rounds = max(self.locks[index].rounds, 3)
         let behind = siblings.hasTail ? stale.filter { !RecordRules.fits(record, onto: $0.stored, name: name) } : []
         guard behind.isEmpty else {
@@ -147,7 +147,7 @@ extension Node {
         }
         if isProposal, self.locks[index].strict?.isFirm == false {
             self.locks[index].strict?.isFirm = true
-            // Both ways take a new tag, so that an earlier answer cannot count as a firm promise.
+            // Both paths take a new tag, so that an earlier answer cannot count as a firm promise.
             guard self.locks[index].purpose.transaction != nil else { return self.chooseOthers(index, than: nil) }
             return self.readAgain(index)
         }
@@ -174,7 +174,7 @@ extension Node {
         }
     }
 
-    /// An owner has answered a confirmation. One that has stored the record counts as having shown it.
+    /// Handles an owner's answer to a confirmation. An owner that has stored the record counts as having returned it.
     mutating func onConfirmed(_ index: Int, by node: NodeID, _ outcome: ReplicateOutcome) {
         guard let record = self.locks[index].strict?.confirming, case .reading = self.locks[index].phase else { return }
         self.noteAnswer(index, from: node, outcome == .durable ? .record(record) : .overloaded)
@@ -191,7 +191,7 @@ extension Node {
         self.readLocked(self.locks.place(operation))
     }
 
-    /// Brings a record with a new ballot to the owners that have not confirmed it.
+    /// Sends a record with a new ballot to the owners that have not confirmed it.
     private mutating func copyToOtherOwners(_ index: Int, _ record: ByteBuffer) {
         let name = self.locks[index].name
         for owner in self.allOwners(of: name.token) {
@@ -208,7 +208,8 @@ extension Node {
 }
 
 extension ReadOptions {
-    /// Asks for as much of a journal as the owners lack that have shown `records`, or for all of it.
+    /// Widens the read to the part of the journal that the owners with these `records` lack, or else to the whole
+    /// journal.
     fileprivate mutating func widen(toReach records: [ByteBuffer], of journal: Siblings) {
         let marks = records.compactMap { Siblings(journal: $0)?.versions.first?.journal }
         guard let own = journal.versions.first?.journal, marks.count == records.count,

@@ -8,7 +8,7 @@ import GyreMessages
 struct FailedSets {
     /// With this many keys, further `SET`s take the lock.
     private static let countMax = 16_384
-    /// Above this many keys, the node closes them itself, one batch in each interval.
+    /// Above this many keys, the node closes their promises in the background, one batch per interval.
     private static let idleCountMax = 1_024
     private static let batchCount = 64
     private static let batchInterval = TimeSpan.seconds(1)
@@ -20,19 +20,19 @@ struct FailedSets {
 
     var isFull: Bool { self.ballots.count >= Self.countMax }
 
-    /// At least the ballot of the key's last failed `SET`; zero if there is none.
+    /// An upper bound on the ballot of the key's last failed `SET`; zero if there is none.
     subscript(name: ObjectName) -> WriteBallot { self.ballots.isEmpty ? .zero : self.ballots[name] ?? .zero }
 
     mutating func insert(_ name: ObjectName, ballot: WriteBallot) { self.ballots[name.copied] = ballot }
 
     mutating func remove(_ name: ObjectName) { self.ballots[name] = nil }
 
-    /// Removes a key if a ballot that a majority has accepted decides its `SET`.
+    /// Removes a key if `chosen`, a ballot that a majority has accepted, is at least the ballot of its failed `SET`.
     mutating func remove(_ name: ObjectName, upTo chosen: WriteBallot) {
         if !self.ballots.isEmpty, self[name] <= chosen { self.remove(name) }
     }
 
-    /// Returns the keys to close now.
+    /// Returns the next batch of keys whose promises should be closed, if one is due.
     mutating func takeBatch(at now: Instant) -> [ObjectName] {
         guard self.ballots.count > Self.idleCountMax || !self.pass.isEmpty, now >= self.nextBatchAt else { return [] }
         self.nextBatchAt = now.advanced(by: Self.batchInterval)
@@ -44,7 +44,7 @@ struct FailedSets {
 }
 
 extension Node {
-    /// A `SET` of a client has failed on the short path, and may still take effect.
+    /// Records that a client's `SET` has failed on the short path, and may still take effect.
     mutating func noteFailedSet(of name: ObjectName) {
         let ballot = self.ballots.counter.issue(at: self.now)
         self.ballots.failedSets.insert(name, ballot: ballot)

@@ -3,22 +3,23 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 
-/// What a comparison waits for if the other node is filling a partition or closing its floor
-/// (docs/internals/strict-keys.md).
+/// The operations that must end before this node serves a comparison to a node that is filling a partition or closing
+/// its floor (docs/internals/strict-keys.md).
 ///
-/// That node does not know the promises of its predecessor. It needs none once it has every record that was proposed under
-/// them, and each of those is first stored by an owner whose lock still stands.
+/// That node does not know the promises of its predecessor. It does not need them once it has every record that was
+/// proposed under them. Each such record is first stored by an owner whose lock still stands.
 struct FillingGate {
     fileprivate let tokens: ClosedRange<Token>
     fileprivate var grants: [(name: ObjectName, grant: LockGrantTable.LockGrant)]
     /// The gets that may have counted an answer of the predecessor.
     fileprivate var gets: [UInt64]
-    /// The writes that the disk had not answered when the last of those ended.
+    /// The disk writes that were in flight when the last of those grants and gets ended; nil until then.
     fileprivate var writes: [UInt64]?
 }
 
 extension Node {
-    /// What must end before `node` may compare these tokens with this node; nil if nothing. Also tells `node` the floor.
+    /// The gate that `node` must pass before it compares these tokens with this node; nil if it need not wait. Also
+    /// sends this node's ballot floor to `node`.
     mutating func fillingGate(for node: NodeID, about tokens: ClosedRange<Token>) -> FillingGate? {
         guard self.hasAdopted(.ballots),
             self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
@@ -28,7 +29,7 @@ extension Node {
         return self.gate(about: tokens)
     }
 
-    /// The same for a node that is known to lack promises.
+    /// The gate for a node that is known to lack promises; nil if it need not wait.
     mutating func gate(about tokens: ClosedRange<Token>) -> FillingGate? {
         var gets: [Int] = []
         self.gets.indices(into: &gets) { $0.strictRequest != nil && tokens.contains($0.name.token) }
@@ -37,7 +38,7 @@ extension Node {
         return self.isOpen(&gate) ? nil : gate
     }
 
-    /// Whether everything has ended that the gate waits for.
+    /// Whether all operations that the gate waits for have ended.
     func isOpen(_ gate: inout FillingGate) -> Bool {
         gate.grants.removeAll { !self.locks.grants.isGranted($0.grant.tag, of: $0.grant.holder, for: $0.name) }
         gate.gets.removeAll { self.gets.index(of: $0) == nil }

@@ -5,7 +5,7 @@ import NIOCore
 
 /// A lock that was taken for a get, and that further gets of the key may join until it reads.
 struct SharedGet {
-    /// The most gets that join one lock.
+    /// The maximum number of gets that join one lock.
     static let followersMax = 256
 
     let id: RequestID
@@ -33,8 +33,8 @@ extension Node {
             isFirm: isFirm)
     }
 
-    /// Sends the record to the owners that lack it. One that was not among the lock's owners would otherwise make every
-    /// later get take the lock.
+    /// Sends the record to the owners that lack it. A stale owner that did not take part in the lock would otherwise
+    /// force every later get to take the lock.
     mutating func repairAfterGet(_ index: Int, digests: [ReplicaDigest]) {
         let digest = RecordDigest(of: self.locks[index].read.record, name: self.locks[index].name).rawValue
         for reported in digests
@@ -47,7 +47,7 @@ extension Node {
         self.repairStale(index)
     }
 
-    /// The lock with this name has ended.
+    /// Stops further gets from joining the lock of request `id`, which has ended.
     mutating func forgetSharedGet(_ id: RequestID, of name: ObjectName) {
         if self.ballots.sharedGets[name]?.id == id { self.ballots.sharedGets[name] = nil }
     }

@@ -3,15 +3,15 @@ import GyreCausality
 import GyreMessages
 import GyreRing
 
-/// The promises that a node has forgotten. They count as open for every key of a partition, until the node has fetched
-/// from all other owners what was proposed under them (docs/internals/strict-keys.md).
+/// Represents the promises that a node has forgotten. They count as open for every key of a partition until the node
+/// has fetched the records proposed under them from all other owners (docs/internals/strict-keys.md).
 struct OpenFloor {
     /// The pause after a comparison has failed midway, as it does repeatedly on a full disk.
     static let failurePause = TimeSpan.seconds(2)
 
-    /// At least the highest of these promises.
+    /// An upper bound on the forgotten promises.
     let ballot: WriteBallot
-    /// The comparisons in progress, and the state of the ring for which they were planned.
+    /// The comparisons in progress, and the ring generation for which they were planned.
     fileprivate var plan: (purpose: ExchangePurpose, generation: UInt64)?
     /// For each open partition, the owners that remain to be compared. All partitions are open before the first plan.
     fileprivate var waiting: [Int: [NodeID]] = [:]
@@ -50,7 +50,7 @@ extension Node {
             ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: pairs, retryUntil: .distantFuture))
     }
 
-    /// This node has merged all records of strict keys that one owner had in a partition.
+    /// Records that this node has merged all of one owner's strict keys in a partition.
     mutating func noteComparedForFloor(_ exchange: ExchangeOperation) {
         guard let plan = self.ballots.openFloor?.plan, plan == (exchange.purpose, self.ringChange.generation),
             var floor = self.ballots.openFloor.take()

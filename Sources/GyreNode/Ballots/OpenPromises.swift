@@ -15,7 +15,8 @@ extension Node {
         return max(earlier ?? .zero, self.openFloor(at: name.token))
     }
 
-    /// The same, including the present holder of the lock. An owner reports this to a read without a lock.
+    /// Like `promiseToEndedLocks`, but includes the current lock holder. An owner reports this to a read without a
+    /// lock.
     func promiseToWriters(of name: ObjectName) -> WriteBallot {
         let ended = self.promiseToEndedLocks(of: name)
         guard !self.locks.grants.isFree(name) else { return ended }
@@ -25,7 +26,7 @@ extension Node {
         return max(ended, current.lastBallot)
     }
 
-    /// Continues the background work that closes promises. Called with every tick.
+    /// Continues the background work that closes promises. Called on every tick.
     mutating func closeOpenPromises() {
         guard self.hasAdopted(.ballots), !self.isNoMember else { return }
         self.planFloorComparisons()
@@ -61,7 +62,8 @@ extension Node {
         return self.locks[index].strict?.leavesPromiseOpen ?? false
     }
 
-    /// A ballot must not pin the versions of another region, which would restore them after that region has replaced them.
+    /// Whether another region writes this key. A ballot must not pin that region's versions, because this would restore
+    /// them after the region has replaced them.
     private mutating func isWrittenByOtherRegion(_ name: ObjectName, _ record: ByteBuffer, than cluster: ClusterID)
         -> Bool
     {
@@ -76,7 +78,7 @@ extension Node {
 
     // MARK: - Expiry
 
-    /// Whether a strict get would report an expiry that a write, which its replicas have not shown, may undo.
+    /// Whether a strict get would report an expiry that could still be undone by a write that it has not seen.
     func mayRevive(_ record: ByteBuffer, after get: GetOperation) -> Bool {
         guard get.strictRequest != nil, !get.readOptions.isRaw, let cluster = self.clusterID else { return false }
         if Self.expires(record, after: get.readAt, by: self.now.wall) { return true }
@@ -93,7 +95,7 @@ extension Node {
 }
 
 extension LockOperation {
-    /// Whether its read has to close an open promise, because no write under its ballot is expected to follow.
+    /// Whether the locked read must close an open promise, because no write under its ballot is expected to follow.
     func closesPromises(over record: ByteBuffer, at now: WallTime) -> Bool {
         switch self.purpose {
         case .strictGet: return self.readOptions.reportsExpiry(in: record, at: now)

@@ -12,14 +12,15 @@ struct PendingWrites {
         let ballot: WriteBallot
     }
 
-    /// The table of counts has at least this many slots for each place. It is no larger, so that it stays in the cache.
+    /// The minimum number of entries in `counts` for each entry in `tags`. The table is kept small so that it stays in
+    /// the CPU cache.
     private static let countSlotsPerPlace = 16
 
-    /// Puts are at even places, and other disk work at odd ones. A free place has the tag 0.
+    /// Puts are at even indexes, and other disk work at odd ones. A free entry has the tag 0.
     private var tags: [UInt64] = []
     private var names: [ObjectName?] = []
     private var ballots: [WriteBallot] = []
-    /// Its length is a power of two.
+    /// The number of pending writes for each value of a token's low bits. The length is a power of two.
     private var counts: [UInt32] = []
     private var total = 0
 
@@ -73,7 +74,7 @@ struct PendingWrites {
 
     private func slot(of name: ObjectName) -> Int { Int(name.token.rawValue & UInt64(self.counts.count - 1)) }
 
-    /// Doubles the number of places until `place` exists, and counts the writes again.
+    /// Doubles the arrays until index `place` exists, and rebuilds `counts`.
     private mutating func grow(toHold place: Int) {
         var length = max(self.tags.count, 16)
         while length <= place { length *= 2 }

@@ -6,11 +6,12 @@ import GyreStorage
 
 /// The coordinator's side of the short path of `SET`, which needs no promises (docs/internals/strict-keys.md).
 extension Node {
-    /// How long the coordinator waits before it asks an owner again whose promise was higher. By then that owner has
-    /// usually stored the promised ballot, and so can say whether it has seen the `SET`.
+    /// The delay before the coordinator retries an owner that had a higher promise. By then that owner has usually
+    /// stored the promised ballot, and so can say whether it has seen the `SET`.
     private static let outbidDelay = TimeSpan.milliseconds(20)
 
-    /// Whether a `SET` that the other owners do not accept can be proven to have had no effect.
+    /// Whether a `SET` may take the short path. This requires that a `SET` that the other owners reject can be proven
+    /// to have had no effect.
     func hasShortPath(_ name: ObjectName, needed: Needed) -> Bool {
         let owners = self.ring.owners(of: self.ring.partition(of: name.token))
         return self.otherRing == nil && owners.count <= 3 && needed.most == owners.count / 2 + 1

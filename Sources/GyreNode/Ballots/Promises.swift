@@ -4,22 +4,22 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// What an owner has promised for one key beyond its stored ballot, and what waits for the key's lock.
+/// An owner's promises for one key beyond its stored ballot, and the requests that wait for the key's lock.
 struct Promise {
     /// The promise to the present holder of the lock.
     struct Current {
         let holder: NodeID
         let grant: UInt64
-        /// The tag of the holder's latest read, which its confirmation has too.
+        /// The tag of the holder's latest read. Its confirmation uses the same tag.
         let tag: UInt64
         let ballot: WriteBallot
-        /// The highest ballot that the holder can leave undecided. The write of a transaction is never left so.
+        /// The highest ballot that the holder can leave undecided. A transaction never leaves its write undecided.
         let lastBallot: WriteBallot
-        /// Whether it outlives the lock.
+        /// Whether the promise outlives the lock.
         var isFirm: Bool
     }
 
-    /// What is left to do after a write.
+    /// The state of the promise after a write has completed.
     enum State {
         case ended
         case hasWaitingReads
@@ -39,15 +39,15 @@ struct Promise {
 
     var isEmpty: Bool { self.current == nil && self.earlier == .zero && self.merges.isEmpty }
 
-    /// Ends the promise to the holder, or keeps it as an earlier one.
+    /// Ends the promise to the holder. A firm promise is kept in `earlier`.
     mutating func endCurrent() {
         if let current = self.current, current.isFirm { self.earlier = max(self.earlier, current.lastBallot) }
         self.current = nil
     }
 
-    /// The disk has answered a write. `stored` is its ballot, if the record now has at least that one.
+    /// Updates the promise after a disk write. `stored` is the write's ballot, or nil if the record has not reached it.
     mutating func onWritten(_ stored: WriteBallot?) -> State {
-        // The stored ballot now does the work of every promise that it has reached.
+        // The stored ballot replaces every promise that it has reached.
         if let stored {
             if stored >= self.earlier { self.earlier = .zero }
             if let current = self.current, stored >= current.lastBallot { self.current?.isFirm = false }
@@ -59,7 +59,8 @@ struct Promise {
 
 /// The owner's side of a locked read of a strict key (docs/internals/strict-keys.md).
 extension Node {
-    /// The holder of a lock, which may be this node, wants to read the key and needs a promise for its ballot.
+    /// Handles a lock holder's request to read the key and to get a promise for its ballot. The holder may be this
+    /// node.
     mutating func onPromise(from node: NodeID, _ request: PromiseRequest) {
         let name = request.name
         let grant = if case .held(let number) = request.grant { number } else { request.tag }
@@ -94,7 +95,8 @@ extension Node {
         self.ballots.promises[name] = promise
     }
 
-    /// Whether this node is an owner that has every record which it has accepted for the key, and keeps its promises.
+    /// Whether this node may make promises for the key. It must be an owner that has every record it has accepted, and
+    /// that can keep its promises.
     func mayPromise(for name: ObjectName) -> Bool {
         self.clusterID != nil && !self.isRebuilding(name.token) && !self.isForeign(name.token)
             && !self.lacksMajority(for: name.token)
@@ -115,12 +117,12 @@ extension Node {
         return true
     }
 
-    /// Whether the lock stands to which this node has promised the ballot.
+    /// Whether this node has promised `ballot` to a lock that still stands.
     func hasPromised(_ ballot: WriteBallot, for name: ObjectName) -> Bool {
         self.ballots.promises[name]?.current?.ballot == ballot.first
     }
 
-    /// The holder has no undecided proposal, so its promise ends with its lock.
+    /// Ends a grant together with its promise, because the holder has no undecided proposal.
     mutating func withdrawGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) {
         if let index = self.ballots.promises.index(forKey: name),
             let current = self.ballots.promises.values[index].current, current.holder == holder, current.grant == tag
@@ -186,7 +188,8 @@ extension Node {
         for request in promise.reads { self.read(request, for: current.holder, earlier: promise.earlier) }
     }
 
-    /// The read must show every write that was accepted before the promise, and a restart must not forget the promise.
+    /// Whether a promised read may begin. It must see every write that was accepted before the promise, and the ceiling
+    /// on disk must cover the promise.
     private func mayRead(_ name: ObjectName, promising ballot: WriteBallot) -> Bool {
         ballot.number <= self.ballots.counter.ceiling && !self.ballots.pendingWrites.contains(name)
     }

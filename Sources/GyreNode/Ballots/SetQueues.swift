@@ -9,7 +9,7 @@ struct QueuedSet {
     let target: ReplyTarget
     let began: Instant
     let deadline: Instant
-    /// Whether the local disk has refused it because of a long context.
+    /// Whether the local disk has refused the `SET` because the key's causal context is too long.
     var wasRefused = false
 }
 
@@ -37,9 +37,10 @@ struct SetQueues {
     var lastNumber: UInt64 = 0
     /// The `SET`s in all queues. They count as operations in flight.
     private(set) var count = 0
-    /// How many of them have each ID. Only a repeated request has to search its queue.
+    /// The number of queued `SET`s with each request ID. Only a repeated request has to search its queue.
     private var countsByID: [RequestID: Int] = [:]
-    /// How many puts hold the local lock of their key, and by their tags the reads that wait for them.
+    /// The number of puts that hold their key's local lock. `waitingReads` has the reads that wait for them, by put
+    /// tag.
     var lockingCount = 0
     var waitingReads: [UInt64: [StorageRequest]] = [:]
 
@@ -108,13 +109,13 @@ struct SetQueues {
     }
 }
 
-/// The side of the node that receives a `SET`: the order of `SET`s, their batches, and the choice of their path.
+/// Ordering, batching and the choice of path for `SET`s, on the node that receives them.
 extension Node {
     /// If a batch fails, the `SET`s that have waited this long for it fail too.
     private static let slowFailure = TimeSpan.seconds(1)
 
     mutating func beginSet(_ write: WriteRequest, _ route: Route) {
-        // The batch of a delegating queue is strict if its bucket has become so, or if it has a larger W.
+        // A delegating queue's batch gets here if its bucket has become strict, or if it has a larger W.
         if case .setQueue = route.target { return self.writeUnderLock(write, route.target, deadline: route.deadline) }
         let name = write.name
         let hasQueue = !self.ballots.sets.queues.isEmpty && self.ballots.sets.queues[name] != nil
@@ -123,7 +124,7 @@ extension Node {
         {
             var route = route
             route.isStrict = true
-            // The disk of a sole owner decides the order by itself.
+            // With a single owner, the order of its disk writes is enough, so no ballot is needed.
             if self.quorum.replicas > 1 {
                 let ballot = self.ballots.counter.issue(at: self.now)
                 route.proposal = WriteProposal(cluster: cluster, ballot: ballot, isPlainSet: true)
@@ -137,7 +138,7 @@ extension Node {
     mutating func queueSet(_ write: WriteRequest, _ target: ReplyTarget, deadline: Instant) {
         let name = write.name
         let set = QueuedSet(write: write, target: target, began: self.now.instant, deadline: deadline)
-        // A client that asks again must not have its write done twice.
+        // Queue a retry next to the original request, so that the write is not applied twice.
         if write.id.client != self.requestLog.exempt, self.ballots.sets.contains(write.id),
             let queue = self.ballots.sets.queues[name]
         {
@@ -156,7 +157,7 @@ extension Node {
         self.continueSets(of: name, afterFailure: false)
     }
 
-    /// Begins the next batch of a key, unless an earlier `SET` is still under way.
+    /// Begins the next batch of a key, unless an earlier `SET` is still in flight.
     mutating func continueSets(of name: ObjectName, afterFailure: Bool) {
         guard self.ballots.sets.queues[name]?.mayBeginBatch ?? false, self.lockingSet(of: name) == nil,
             var queue = self.ballots.sets.queues.removeValue(forKey: name)
@@ -181,7 +182,7 @@ extension Node {
         self.writeBatch(of: name)
     }
 
-    /// The write of a batch has its answer, which is that of all its `SET`s.
+    /// Handles the response to a batch's write, which answers all `SET`s in the batch.
     mutating func onBatchEnded(_ number: UInt64, _ response: ClientResponse) {
         guard let name = self.ballots.sets.names[number], let queue = self.ballots.sets.queues[name] else { return }
         if case .failed(let failure) = response, failure.isRetryableConflict, !queue.needsLock {

@@ -5,7 +5,7 @@ import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// When a bucket uses ballots. A greater value is the stronger promise.
+/// When a bucket uses ballots. A greater value is a stronger guarantee.
 enum BallotUse: Comparable {
     case never
     /// Until the cluster grows beyond N nodes.
@@ -57,7 +57,7 @@ extension Node {
         needed.ofRead >= self.quorum.majority && self.usesBallots(in: bucket)
     }
 
-    /// Takes over a write that has a ballot or needs one. Returns false for any other.
+    /// Handles a write that has a ballot or needs one. Returns false for any other write.
     mutating func writesStrictly(_ write: WriteRequest, _ route: Route) -> Bool {
         if let proposal = write.proposal {
             self.route(write, under: proposal, route)

@@ -4,24 +4,24 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Copies whose ballot is below a promise of this owner. A value inside the node.
+/// Copies whose ballot is below a promise of this owner.
 ///
-/// Storing such a copy could make its ballot look chosen, although the promised one will drop it. So the key is read under
-/// its lock first, and the copy is merged together with a record that a majority has accepted.
+/// Storing such a copy could make its ballot look chosen, although the promised ballot will drop it. The key is
+/// therefore read under its lock first, and the copy is merged together with a record that a majority has accepted.
 struct Verifications {
-    /// The most verifications that run at the same time.
+    /// The maximum number of concurrent verifications.
     static let runningMax = 64
 
     /// By tag, the merges that the disk may refuse because of a promise.
     var doubted: [UInt64: BallotMerge] = [:]
-    /// The merges that it has refused. They keep their disk work, and so are limited like it.
+    /// The merges that the disk has refused. They still count as disk work, whose limit bounds this queue.
     var queue = CircularBuffer<(merge: BallotMerge, deadline: Instant)>()
     var running: [UInt64: BallotMerge] = [:]
 }
 
 extension Node {
-    /// Takes over the disk's reply to a doubted merge if the record needs a verification. Otherwise returns the outcome
-    /// for the merge's source.
+    /// Inspects the disk's reply to a doubted merge. If the record needs a verification, queues one and returns nil.
+    /// Otherwise returns the outcome to report to the merge's source.
     mutating func outcomeAfterDoubt(_ tag: UInt64, _ outcome: StorageOutcome) -> StorageOutcome? {
         guard let merge = self.ballots.verifications.doubted.removeValue(forKey: tag),
             case .refused(.promised) = outcome
@@ -32,7 +32,8 @@ extension Node {
         return nil
     }
 
-    /// The owners of the lock have `record`. Unless that has the ballot of the copy, this node needs all of it.
+    /// Ends a verification whose locked read returned `record`. If that is only a journal's tail and its ballot differs
+    /// from the copy's, the whole record is read first.
     mutating func finishVerification(_ index: Int, of copy: ByteBuffer, _ record: ByteBuffer) {
         guard Siblings.isTail(record), let cluster = self.locks[index].strict?.cluster,
             Siblings.ballot(of: cluster, in: record) != Siblings.ballot(of: cluster, in: copy)
@@ -42,7 +43,8 @@ extension Node {
         self.chooseOthers(index, than: nil)
     }
 
-    /// The locked read has ended, with a record that a majority has accepted or with nil.
+    /// Resubmits a merge after its verification. `chosen` is the record that a majority has accepted, or nil on
+    /// failure.
     mutating func onVerified(_ tag: UInt64, _ chosen: ByteBuffer?) {
         guard var merge = self.ballots.verifications.running.removeValue(forKey: tag) else { return }
         defer { self.beginVerifications() }
@@ -72,7 +74,7 @@ extension Node {
         }
     }
 
-    /// A name for a lock that no client has asked for.
+    /// A request ID for a lock that the node takes for its own work.
     mutating func nextLocalRequest() -> RequestID {
         RequestID(client: self.me.rawValue, sequence: self.transactions.nextTag())
     }

@@ -1,50 +1,49 @@
 import GyreBase
 
-/// Objects that this node, as one of their owners, locks for one node at a time; who comes later waits in line. A value inside the
-/// node.
+/// The locks that this node grants as an owner. Each object has one holder at a time, and later requests are queued.
 ///
-/// A grant ends by itself, so that a holder that died keeps nobody waiting for long.
+/// A grant expires automatically, so that a failed holder does not block others for long.
 struct LockGrantTable {
-    /// One node's wish to be the only one that changes an object.
+    /// One node's request for an exclusive lock on an object, either granted or queued.
     struct LockGrant {
         let holder: NodeID
-        /// The holder's own number.
+        /// The holder's tag for its lock operation.
         let tag: UInt64
         var until: Instant
-        /// The transaction that it belongs to, which ends it; no time does.
+        /// The transaction that the grant belongs to, if any. Such a grant ends with its transaction and never expires.
         var part: Participation?
     }
 
-    /// What becomes of a grant at first.
+    /// The immediate result of a lock request.
     enum Answer {
         case granted, waits, refused
     }
 
-    /// The most grants that wait for one object.
+    /// The maximum length of one object's queue.
     static let lineMax = 4_096
 
-    /// The first of each line locks the object.
+    /// The queue of each locked object. Its first entry holds the lock.
     private var lines: [ObjectName: [LockGrant]] = [:]
 
-    /// Whether nobody locks anything.
+    /// Whether no object is locked.
     var isEmpty: Bool { self.lines.isEmpty }
 
     /// How many objects are locked.
     var count: Int { self.lines.count }
 
-    /// Whether nobody locks this object.
+    /// Whether the object is unlocked.
     func isFree(_ name: ObjectName) -> Bool { self.lines.isEmpty || self.lines[name] == nil }
 
-    /// The grant that locks an object.
+    /// The grant that holds the lock on an object.
     func first(for name: ObjectName) -> LockGrant? { self.lines[name]?.first }
 
-    /// The grants outside transactions that lock objects with these tokens, in no particular order.
+    /// The non-transactional grants that hold locks in this token range, in no particular order.
     func leases(in tokens: ClosedRange<Token>) -> [(name: ObjectName, grant: LockGrant)] {
         self.lines.compactMap { name, line in tokens.contains(name.token) && line[0].part == nil ? (name, line[0]) : nil
         }
     }
 
-    /// The transaction that locks an object.
+    /// The transaction that holds the lock on an object, if any.
     func holder(of name: ObjectName) -> Participation? { self.lines[name]?.first?.part }
 
     /// Whether this grant is the one that locks the object.
@@ -52,20 +51,22 @@ struct LockGrantTable {
         self.lines[name]?.first.map { $0.tag == tag && $0.holder == holder } ?? false
     }
 
-    /// Whether somebody stands in line for it.
+    /// Whether another request is queued behind the object's lock.
     func isWanted(_ name: ObjectName) -> Bool { self.lines[name]?.count ?? 0 > 1 }
 
-    /// Whether it is free, or only a prepared transaction comes first. That one waits for no lock, so anybody may wait for it.
+    /// Whether the object is unlocked, or is locked by a prepared transaction with no request queued. A prepared
+    /// transaction waits for no lock, so waiting for it cannot deadlock.
     func isSoonFree(_ name: ObjectName) -> Bool {
         self.lines[name].map { $0.count == 1 && $0[0].part?.phase ?? .locking != .locking } ?? true
     }
 
-    /// Puts a grant in line; one that comes twice is answered twice, and if it still waits, told for whom.
+    /// Grants or queues a request. A repeated request is not queued again. If it is still waiting, `stillBehind` is the
+    /// current holder.
     mutating func ask(_ grant: LockGrant, for name: ObjectName) -> (Answer, stillBehind: NodeID?) {
         Self.enter(grant, in: &self.lines[name, default: []])
     }
 
-    /// Locks an object that is free; false for any other, and then nothing stands in line.
+    /// Locks an object without queuing. Returns false if another grant holds the lock.
     mutating func take(_ grant: LockGrant, for name: ObjectName) -> Bool {
         { (line: inout [LockGrant]) in
             if line.isEmpty { line.append(grant) }
@@ -82,14 +83,15 @@ struct LockGrantTable {
         return (line.count == 1 ? .granted : .waits, nil)
     }
 
-    /// Lets a grant that locks its object do so until `moment` at least; false for any other.
+    /// Extends a grant until at least `moment`. Returns false if the grant does not hold the lock.
     mutating func renew(_ tag: UInt64, of holder: NodeID, for name: ObjectName, until moment: Instant) -> Bool {
         guard let first = self.lines[name]?.first, first.tag == tag, first.holder == holder else { return false }
         self.lines[name]?[0].until = max(first.until, moment)
         return true
     }
 
-    /// Ends a grant, or one that waits; returns who locks the object from now on, if that is somebody new.
+    /// Removes a grant, whether it holds the lock or is queued. Returns the new holder's grant if the lock changes
+    /// hands.
     mutating func end(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> LockGrant? {
         guard var line = self.lines.removeValue(forKey: name) else { return nil }
         let place = line.firstIndex { $0.tag == tag && $0.holder == holder }
@@ -106,9 +108,9 @@ struct LockGrantTable {
         return place == 0 ? first : nil
     }
 
-    /// Ends what is past its time; returns the objects concerned, each with its new holder if it has one.
+    /// Removes expired grants. Returns the affected objects, each with its new holder if the lock changes hands.
     mutating func expire(at now: Instant) -> [(name: ObjectName, next: LockGrant?)] {
-        // The order of a dictionary must reach nobody.
+        // Sort, because the order of a dictionary is not deterministic.
         let late = self.lines.compactMap { name, line in line.contains { now >= $0.until } ? name : nil }.sorted()
         return late.map { name in
             let wasHeld = self.lines[name]?.first.map { now < $0.until } ?? false
@@ -117,7 +119,7 @@ struct LockGrantTable {
         }
     }
 
-    /// The connection to `holder` is lost: it is given until `moment` to end what it has begun.
+    /// Makes the non-transactional grants of `holder` expire by `moment`, because its connection was lost.
     mutating func shorten(_ holder: NodeID, to moment: Instant) {
         for name in self.lines.filter({ $0.value.contains { $0.holder == holder } }).keys {
             self.lines[name] = self.lines[name]?.map { grant in

@@ -6,7 +6,7 @@ import NIOCore
 
 /// The owner's side of locking an object for one node at a time (docs/internals/strict-keys.md#locks).
 extension Node {
-    /// A peer wants to be the only one that changes an object, is done with it, or answers the same wish of this node.
+    /// Handles a peer's request to lock or release an object, or its answer to such a request from this node.
     mutating func onLockMessage(from node: NodeID, _ message: LockMessage) {
         switch message {
         case .acquire(let tag, let milliseconds, let name), .acquireAndRead(let tag, let milliseconds, let name):
@@ -48,13 +48,13 @@ extension Node {
         }
     }
 
-    /// Whether the disk works, and the grants that this node forgot at its restart no longer matter. For a strict key, they
-    /// never do.
+    /// Whether this node may grant a lock. Its disk must not be stalled, and any grants that it forgot in a restart
+    /// must have expired. Strict keys need not wait for that expiry.
     mutating func mayGrantLock(for name: ObjectName) -> Bool {
         !self.isStalled && (self.now.instant >= self.locks.from || self.usesBallots(in: name.bucket))
     }
 
-    /// The grant that a peer asks for; nil, after a refusal, if this node grants none now.
+    /// Builds the grant that a peer requests. If this node cannot grant locks now, sends a refusal and returns nil.
     private mutating func grant(_ tag: UInt64, for name: ObjectName, to node: NodeID, milliseconds: UInt32)
         -> LockGrantTable.LockGrant?
     {
@@ -66,8 +66,11 @@ extension Node {
         return LockGrantTable.LockGrant(holder: node, tag: tag, until: self.now.instant.advanced(by: span))
     }
 
-    /// Puts a grant in line. One that asks again is refused behind a holder that has said nothing for a second: that one may still write, and keeps the object
-    /// for seconds. A holder whose connection is lost gives way soon.
+    /// Grants or queues a lock request.
+    ///
+    /// A repeated request is refused if the holder is connected but has been silent for a second. That holder may still
+    /// write, so it keeps the lock for several seconds. A disconnected holder loses the lock soon, so requests wait for
+    /// it.
     mutating func admit(_ grant: LockGrantTable.LockGrant, for name: ObjectName) -> LockGrantTable.Answer {
         let (answer, holder) = self.locks.grants.ask(grant, for: name)
         if holder != nil, let part = self.locks.grants.holder(of: name) {
@@ -79,26 +82,26 @@ extension Node {
         return .refused
     }
 
-    /// How long an object stays locked for a node that says no more. Older programs write for longer.
+    /// How long an owner keeps a lock for a holder that has gone silent. Older versions need longer for their writes.
     var leaseAtOwner: TimeSpan {
         self.hasAdopted(.quickLocks)
             ? TimeSpan(nanoseconds: self.options.lockLease.nanoseconds + 200_000_000) : self.options.lockFarewell
     }
 
-    /// Locks an object for another lease; false where the grant has ended.
+    /// Extends a grant by another lease. Returns false if the grant has ended.
     mutating func renewGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Bool {
         let until = self.now.instant.advanced(by: self.leaseAtOwner)
         return self.locks.grants.renew(tag, of: holder, for: name, until: until)
     }
 
-    /// Lets go of an object; whoever is next in line has it now.
+    /// Ends a grant, and passes the lock to the next request in the queue.
     mutating func endGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) {
         let next = self.locks.grants.end(tag, of: holder, for: name)
         self.closePromise(of: name)
         if let next { self.grant(next) }
     }
 
-    /// Ends grants of holders that never said that they are done.
+    /// Ends the grants that have expired without being released.
     mutating func expireGrants() {
         guard !self.locks.grants.isEmpty else { return }
         let expired = self.locks.grants.expire(at: self.now.instant)

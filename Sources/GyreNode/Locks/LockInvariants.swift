@@ -11,7 +11,7 @@ extension Node {
             let lock = self.locks[index]
             try require(self.locks.tags[lock.id] == tag, "a lock cannot be found by its request")
             try lock.checkInvariants()
-            // Mutual exclusion: for as long as a lock permits a write, its owners have granted the key to no other.
+            // Mutual exclusion: while a lock permits a write, its owners must not grant the key to another holder.
             guard lock.isHeld, self.now.instant < lock.writeBy, lock.owners.contains(self.me) else { continue }
             try require(
                 self.locks.grants.isGranted(tag, of: self.me, for: lock.name),

@@ -3,17 +3,18 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Objects locked here for others, and locked elsewhere for requests of this node's clients. A value inside the node.
+/// A node's lock state: the locks that it acquires for its own requests, and those that it grants as an owner.
 struct LockTable: ~Copyable {
     private var operations: SlotTable<LockOperation>
     /// The tags of the operations by request.
     var tags: [RequestID: UInt64] = [:]
-    /// Answers to writes that locks have done, taken up at the end of a step.
+    /// Responses to locked writes, which are processed at the end of the step.
     var writes: [(tag: UInt64, response: ClientResponse)] = []
-    /// What this node holds, as an owner.
+    /// The locks that this node has granted as an owner.
     var grants = LockGrantTable()
     var releasesOwed: [ReleaseOwed] = []
-    /// From then on this node locks objects: what it held in an earlier life is not known any more.
+    /// The earliest time at which this node grants locks, because it has forgotten the grants of its previous
+    /// incarnation.
     let from: Instant
 
     init(incarnation: UInt64, from: Instant) {
@@ -24,7 +25,7 @@ struct LockTable: ~Copyable {
     var count: Int { self.operations.count }
     var allTags: [UInt64] { self.operations.tags }
 
-    /// Keeps `operation` under its request, and returns where it lies.
+    /// Adds `operation`, indexed by its request ID, and returns its slot index.
     mutating func place(_ operation: consuming LockOperation) -> Int {
         let id = operation.id
         let index = self.operations.place(operation)
@@ -53,32 +54,32 @@ struct LockTable: ~Copyable {
     }
 }
 
-/// A grant that its owner could not be told is over.
+/// A release that could not be sent because the owner was disconnected.
 struct ReleaseOwed {
     let node: NodeID
     let tag: UInt64
     let name: ObjectName
-    /// Then it has ended by itself.
+    /// When the grant expires, after which the release is unnecessary.
     let until: Instant
 }
 
-/// An object that is being locked at its owners, or is locked, for one request of this node's clients.
+/// The holder's state of a lock on one object for one request, from acquisition to release.
 struct LockOperation {
-    /// What goes on.
     enum Phase {
-        /// No owners can be asked now that would suffice; they are looked for again at that time.
+        /// Too few owners are available. They are chosen again at the given time.
         case looking(again: Instant)
-        /// The next owner was asked to lock the object at that time; in line when somebody else locks it there.
+        /// The next owner was asked for its grant at `since`. `isInLine` is true if the request is queued behind
+        /// another holder.
         case asking(since: Instant, isInLine: Bool)
-        /// All lock it, and are read since that time.
+        /// All chosen owners have granted the lock, and their replicas are being read.
         case reading(since: Instant)
-        /// The client knows what is there, and writes or releases.
+        /// The client has received the value, and will write or release.
         case locked
-        /// The write is under way.
+        /// The write is in flight.
         case writing
     }
 
-    /// How the owners are asked.
+    /// How the grants are requested from the owners.
     enum Path {
         /// No owners have been chosen yet. Only the first choice can take the quick path.
         case undecided
@@ -88,14 +89,14 @@ struct LockOperation {
         case ordered
     }
 
-    /// The request that wants it: its name for whoever writes or releases.
+    /// The ID of the request, by which a later write or release refers to this lock.
     let id: RequestID
     let name: ObjectName
-    /// Who is told what is there, and then what became of the write.
+    /// Receives the value that was read, and later the result of the write.
     var target: ReplyTarget
     let purpose: LockPurpose
     var readOptions: ReadOptions
-    /// Whether it stands in line where somebody else was first.
+    /// Whether to queue if another holder has the lock, instead of failing with `lockBusy`.
     let waits: Bool
     /// The R of the request.
     let reads: QuorumSize
@@ -104,59 +105,63 @@ struct LockOperation {
     /// How many replicas must have been read: R and PR in the ring from which the owners were chosen.
     var needs = (all: 0, primaries: 0)
     let began: Instant
-    /// Until then the client waits.
+    /// The deadline for acquiring the lock and reading the object.
     var deadline: Instant
     var phase = Phase.looking(again: .start)
-    /// Who locks the object, in the order in which everybody asks the owners of this object: so no two wait for each other.
+    /// The owners whose grants are needed. All nodes ask an object's owners in the same order, which prevents
+    /// deadlocks.
     var owners: [NodeID] = []
-    /// The state of the ring by which they were chosen.
+    /// The ring generation in which the owners were chosen.
     var generation: UInt64 = 0
-    /// Whether they are fewer than would suffice, since all others are taken for dead.
+    /// Whether the chosen owners are fewer than a lock quorum, because all others have been declared dead.
     var isLockedByFew = false
     var path = Path.undecided
     /// The replicas that are read, and their answers.
     var replicas = LockedRead()
-    /// How many of them lock it so far.
+    /// The number of `owners` that have granted the lock so far.
     var granted = 0
-    /// When the value that was read was written; nil where nothing was there.
+    /// The timestamp of the value that was read; nil if there was none.
     var latest: HybridTime?
-    /// What was read, and when.
+    /// The record that was read, and the time of the read.
     var read = (record: ByteBuffer(), at: WallTime(milliseconds: 0))
-    /// The latest request for another lease.
+    /// The latest request to renew the lease.
     var renewal: LockRenewal?
-    /// Until then the write must be done: so long no owner forgets whom it locks the object for.
+    /// The deadline for the write. Until then, every chosen owner keeps its grant.
     var writeBy = Instant.start
-    /// Whether the write appends to a journal. Where it cannot, the object stays locked for a write of the whole.
+    /// Whether the write appends to a journal. If the append is refused, the lock is kept for a write of the whole
+    /// value.
     var isAppending = false
-    /// Owners that did not answer in time, or cannot vouch for what they hold.
+    /// Owners to skip, because they timed out, refused the lock or could not read their replica.
     var unfit: [NodeID] = []
-    /// How often all owners were tried in vain: slow ones get more time each round.
+    /// The number of failed rounds over all owners. Each round doubles the timeout for an owner, up to a limit.
     var rounds = 0
-    /// When it first found somebody before it.
+    /// When the request was first queued behind another holder.
     var inLineSince: Instant?
     /// The trace that the request belongs to.
     let trace: TraceContext?
-    /// Further callers that sent the same request meanwhile.
+    /// Callers that have joined this operation with the same request, and that receive the same response.
     var followers: [ReplyTarget] = []
-    /// Owners that lack something of what was read.
+    /// Owners whose replicas lack part of the record that was read.
     var stale: [NodeID] = []
     /// Nil unless the key is strict.
     var strict: StrictLock?
 }
 
 extension LockOperation {
-    /// How long an owner may say nothing at first.
+    /// The timeout for an owner's answer in the first round.
     private static let firstOwnerTimeout = TimeSpan.milliseconds(150)
-    /// How often an owner is asked again where somebody else was first: the word that it is free may have been lost.
+    /// How often a queued request is repeated, in case the grant message was lost.
     static let lineInterval = TimeSpan.milliseconds(500)
 
-    /// How long a read is known that did not write in time, so that its write is not taken for one that needs no lock.
+    /// How long an operation is remembered after its lease has expired, so that its late write is not mistaken for a
+    /// write that needs no lock.
     private static let memory = TimeSpan.seconds(10)
 
-    /// With so much of its first lease left a lock is renewed unasked: a slow disk gets more time than a crash costs.
+    /// A lock is renewed automatically when this much of its first lease remains. A slow disk thus gets more time
+    /// without making the wait after a holder's crash longer.
     static let renewBefore = TimeSpan.seconds(1)
 
-    /// Whether it was read, and its owners still lock it.
+    /// Whether the object has been read and the grants have not been released.
     var isHeld: Bool {
         switch self.phase {
         case .locked, .writing: !self.owners.isEmpty
@@ -164,7 +169,7 @@ extension LockOperation {
         }
     }
 
-    /// Whether its purpose allows it to read only this node and one other owner.
+    /// Whether the lock's purpose allows reading only this node and one other owner.
     var allowsFastPath: Bool {
         switch self.purpose {
         case .readModifyWrite, .write, .transactionRead, .strictGet, .closePromises: true
@@ -173,7 +178,7 @@ extension LockOperation {
         }
     }
 
-    /// Whether it waits for an answer of its owners.
+    /// Whether the operation is waiting for an answer from its owners.
     var isAwaitingOwners: Bool {
         switch self.phase {
         case .asking, .reading: true
@@ -181,7 +186,7 @@ extension LockOperation {
         }
     }
 
-    /// Whether no owner has been asked for the record whose value it will show.
+    /// Whether no owner has been asked yet for the record that the operation will return.
     var hasYetToRead: Bool {
         switch self.phase {
         case .looking: true
@@ -190,7 +195,8 @@ extension LockOperation {
         }
     }
 
-    /// Whether its write is reported as a change. A flush reports nothing, and a batch of `SET`s reports each of them.
+    /// Whether the write is reported as a change. A flush reports nothing, and a batch of `SET`s reports each one
+    /// itself.
     var announcesWrite: Bool {
         switch self.target {
         case .clear, .setQueue: false
@@ -202,7 +208,7 @@ extension LockOperation {
         self.isHeld && self.renewal == nil && now < self.writeBy && self.writeBy.since(now) <= Self.renewBefore
     }
 
-    /// Whether time alone changes something.
+    /// Whether a timeout, retry or renewal is due.
     func isDue(at now: Instant) -> Bool {
         switch self.phase {
         case _ where self.wantsRenewal(at: now): true
@@ -215,13 +221,13 @@ extension LockOperation {
         }
     }
 
-    /// One that is sent out of a line has little hope at other owners: the same holder is likely to be there.
+    /// Shortens the deadline after a queued request was refused. The same holder probably blocks the other owners too.
     mutating func noteRefusal() {
         guard let since = self.inLineSince else { return }
         self.deadline = min(self.deadline, since.advanced(by: Self.lineInterval * 2))
     }
 
-    /// Whether it has waited for so long, and the client does not know yet what is there.
+    /// Whether the operation began at least `span` ago and has not completed its read.
     func hasWaited(_ span: TimeSpan, at now: Instant) -> Bool {
         switch self.phase {
         case .looking, .asking, .reading: now.since(self.began) >= span
@@ -229,7 +235,7 @@ extension LockOperation {
         }
     }
 
-    /// Whether it has tried all owners in vain, and still waits for some.
+    /// Whether the operation has tried all owners without success, and is trying again.
     var isLookingAgain: Bool {
         switch self.phase {
         case .looking, .asking: self.rounds > 0 && !self.isLockedByFew

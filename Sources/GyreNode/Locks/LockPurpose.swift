@@ -27,7 +27,7 @@ enum LockPurpose {
     case mergeSiblings(RecordDigest)
     /// Finds a record of a strict key that a majority has accepted, with at least the ballot of this copy.
     case verify(ByteBuffer)
-    /// Closes the open promises of a strict key, which the locked read does by itself.
+    /// Closes the open promises of a strict key. The locked read alone does that, so nothing is written.
     case closePromises
 
     /// The put of a `write`.
@@ -65,7 +65,7 @@ extension Node {
         self.beginLock(id, get, for: purpose, target, timeout: timeout)
     }
 
-    /// Does what the lock was taken for. `response` shows what was read.
+    /// Carries out the lock's purpose after the read. `response` is the result of the read.
     mutating func useLock(_ index: Int, _ response: ClientResponse) {
         switch self.locks[index].purpose {
         case .readModifyWrite: self.answer(self.locks[index].target, response)
@@ -92,7 +92,7 @@ extension Node {
             guard case .found(let record) = response, case .given(let given) = put.seen,
                 let context = try? Siblings.context(of: record), given.descends(from: context)
             else {
-                // The client's next read may ask other owners, and must find what this read has found.
+                // The client's next read may ask other owners, and must see what this read has seen.
                 self.repairStale(index)
                 return self.endLock(index, .failed(.exists))
             }

@@ -1,28 +1,28 @@
 package import GyreBase
 package import GyreMessages
 
-/// One request to the owners of a locked object for another lease.
+/// One request to the owners of a locked object to renew the lease.
 struct LockRenewal {
     let round: UInt32
-    /// The lease counts from here: no owner has heard of the request earlier.
+    /// The new lease counts from this time, because no owner can have received the request earlier.
     let sentAt: Instant
     /// The owners that have not answered.
     var missing: [NodeID]
 }
 
-/// Locking an object for longer than one lease (docs/internals/strict-keys.md#locks-in-available-mode).
+/// Renewal of lock leases (docs/internals/strict-keys.md#locks-in-available-mode).
 extension Node {
-    /// For how long the object that was read under `id` may still be written; zero when it is not locked.
+    /// The time left to write the object that request `id` has locked; zero if it is not locked.
     package mutating func leaseLeft(of id: RequestID, at now: Instant) -> TimeSpan {
         guard let index = self.lockedIndex(of: id) else { return .zero }
         return max(.zero, self.locks[index].writeBy.since(now))
     }
 
-    /// Asks all who lock the object for another lease.
+    /// Asks all owners that granted the lock to renew the lease.
     mutating func renew(_ id: RequestID) {
         guard let index = self.lockedIndex(of: id) else { return }
         let (tag, name, owners) = (self.locks.tag(index), self.locks[index].name, self.locks[index].owners)
-        // The ring may have changed since they were chosen.
+        // The ring may have changed since the owners were chosen.
         let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
         let places = replicas.reachablePlaces(owners.contains)
         guard self.locks[index].isLockedByFew || replicas.suffices(places, overlap: self.overlap(in: name.bucket))
@@ -40,7 +40,7 @@ extension Node {
         }
     }
 
-    /// An owner locks the object for another lease.
+    /// Handles an owner's confirmation of a renewal. The lease is extended once all owners have confirmed.
     mutating func onRenewed(from node: NodeID, _ tag: UInt64, _ round: UInt32) {
         guard let index = self.locks.index(of: tag), var renewal = self.locks[index].renewal, renewal.round == round,
             !self.locks[index].owners.isEmpty
@@ -51,7 +51,8 @@ extension Node {
         self.locks[index].writeBy = max(self.locks[index].writeBy, renewal.sentAt.advanced(by: self.options.lockLease))
     }
 
-    /// Whether `request` is the write of an object that is locked. It was admitted with its read, and may be one of several that belong together.
+    /// Whether `request` writes an object that it has locked. Such a write was already admitted with its read, and may
+    /// be one of several related writes.
     mutating func isLocked(_ request: ClientRequest) -> Bool {
         if case .write(let write) = request { self.locks.tags[write.id] != nil } else { false }
     }

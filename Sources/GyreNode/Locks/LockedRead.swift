@@ -14,13 +14,13 @@ struct LockedRead {
         case wait
         /// Ask these readers for their whole records.
         case fetchRecords([NodeID])
-        /// Every reader has answered or has been given up.
+        /// Every reader has answered or has been skipped.
         case complete
     }
 
     /// The owners that lock the key, followed by any other replicas that are read.
     private(set) var readers: [NodeID] = []
-    /// The fallbacks among the readers, each with the owner whose hint it is asked for.
+    /// The fallbacks among the readers, each with the owner for which it may store a hint.
     private var fallbacks: [(node: NodeID, owner: NodeID)] = []
     /// The answers, by index in `readers`; nil while one is outstanding.
     private var answers: [FetchOutcome?] = []
@@ -51,7 +51,7 @@ struct LockedRead {
         if hasBegun { self.answers.remove(at: index) }
     }
 
-    /// The owner whose fallback `node` is; nil if `node` is an owner.
+    /// The owner for which `node` is a fallback; nil if `node` is an owner.
     func owner(replacedBy node: NodeID) -> NodeID? { self.fallbacks.first { $0.node == node }?.owner }
 
     // MARK: - Answers
@@ -75,7 +75,7 @@ struct LockedRead {
         self.readers.firstIndex(of: node).flatMap { self.answers[$0]?.isReading } ?? false
     }
 
-    /// Records the answer of a reader. A failure counts as `overloaded`, and nil awaits another answer.
+    /// Records a reader's answer. A failure is recorded as `overloaded`. Nil means that a new answer is expected.
     mutating func setAnswer(_ outcome: FetchOutcome?, of node: NodeID) {
         guard let index = self.readers.firstIndex(of: node) else { return }
         self.answers[index] = outcome
@@ -116,8 +116,8 @@ struct LockedRead {
         return primaries < needs.primaries ? .unavailable(needed: UInt8(needs.primaries), got: UInt8(primaries)) : nil
     }
 
-    /// The merge of all answers, which is empty for a missing key, and the owners that store something else. Nil if
-    /// the records differ and one of them cannot be decoded.
+    /// The merge of all answers, and the owners whose records differ from it. The record is empty for a missing key.
+    /// Nil if the records differ and one of them cannot be decoded.
     var result: (record: ByteBuffer, stale: [(node: NodeID, stored: ByteBuffer)])? {
         var merged: ByteBuffer?
         var hasDifferences = false
@@ -140,7 +140,7 @@ struct LockedRead {
     private func owners(differingFrom record: ByteBuffer) -> [(node: NodeID, stored: ByteBuffer)] {
         zip(self.readers, self.answers).compactMap { node, answer in
             guard self.owner(replacedBy: node) == nil else { return nil }
-            // A remaining digest equals that of the first answer.
+            // A digest that was not replaced by a record matches the first answer.
             let reported = if case .digest = answer { self.answers[0] } else { answer }
             switch reported {
             case .record(let stored): return stored == record ? nil : (node, stored)
@@ -150,14 +150,14 @@ struct LockedRead {
         }
     }
 
-    /// These hold while the replicas are being read.
+    /// Checks the invariants that hold while the replicas are being read.
     func checkInvariants() throws(InvariantViolation) {
         try requireTotal("answers to a locked read", self.answers.count, recounted: self.readers.count)
     }
 }
 
 extension FetchOutcome {
-    /// Whether it says what the replica has.
+    /// Whether the outcome reports the replica's contents, as opposed to a failure.
     var isReading: Bool {
         switch self {
         case .record, .digest, .absent: true

@@ -6,17 +6,19 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Reading an object and then writing it as one step (docs/internals/strict-keys.md#locks).
+/// Atomic read-modify-write of an object (docs/internals/strict-keys.md#locks).
 ///
-/// The object is locked at so many owners that any two holders share one, and it is read once all of them lock it. So it makes no
-/// difference who coordinates, who can reach whom, and which owner was away.
+/// A holder needs grants from enough owners that any two holders have an owner in common. It reads the object only
+/// after the last grant. The result therefore does not depend on which node coordinates, which nodes can reach each
+/// other, or which owner was down.
 extension Node {
-    /// How long an object is waited for at most.
+    /// The maximum wait for a lock.
     static let waitMost = TimeSpan.seconds(3)
-    /// How soon owners are looked for again when too few can be reached.
+    /// The delay before owners are chosen again when too few are reachable.
     static let lookInterval = TimeSpan.milliseconds(50)
 
-    /// Begins a request that reads and then writes as one step, or the write that belongs to such a read; false for any other.
+    /// Begins a request that needs a lock, or the write that follows a locked read. Returns false for any other
+    /// request.
     mutating func locksFirst(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
         if case .lock = target { return false }
         switch request {
@@ -42,7 +44,7 @@ extension Node {
         return true
     }
 
-    /// Locks the object of `get` for a request, and then answers with what is there, or does the `put` if nothing is.
+    /// Locks and reads the object of `get`, and then carries out `purpose`.
     mutating func beginLock(
         _ id: RequestID, _ get: GetRequest, for purpose: LockPurpose, _ target: ReplyTarget,
         timeout: TimeSpan, isFirm: Bool = true
@@ -69,7 +71,8 @@ extension Node {
 
     // MARK: - Locking
 
-    /// Picks owners that suffice, this node first since it costs nothing to ask, and asks the first of them.
+    /// Chooses enough owners for the lock, and asks the first of them. This node is preferred because it needs no
+    /// message.
     private mutating func chooseOwners(_ index: Int) {
         let token = self.locks[index].name.token
         let replicas = self.replicaSet(of: token, isSloppy: false, isRead: false)
@@ -118,7 +121,7 @@ extension Node {
         {
             readers.removeLast()
         }
-        // Owners that everybody takes for dead decide nothing. What they still do, if they are not, is merged later.
+        // Owners that were declared dead are left out. If they are in fact alive, their writes are merged later.
         let mayBeFew =
             !isStrict && !suffices && isLonely && !chosen.isEmpty
             && (replicas.suffices(chosen, overlap: 0) || self.allowsFallbacks(in: self.locks[index].name.bucket))
@@ -135,9 +138,9 @@ extension Node {
         if !isQuick { self.askNext(index) }
     }
 
-    /// Too few owners can be asked now, but some of the others are alive.
+    /// Schedules another attempt, because too few owners are available now but others are still alive.
     private mutating func lookAgainLater(_ index: Int, for replicas: ReplicaSet) {
-        // A cut that breaks connections is no better than a silent one.
+        // Treat a disconnected owner as silent, so that both kinds of network partition time out alike.
         for node in replicas.owners where !self.isReachable(node) && self.membership.isAlive(node) {
             self.peers.quiet.look(at: node, self.now.instant)
         }
@@ -146,7 +149,7 @@ extension Node {
         self.locks[index].phase = .looking(again: self.now.instant.advanced(by: Self.lookInterval))
     }
 
-    /// Puts silent owners last. So it does with this node if its copy is known to be out of date.
+    /// Moves silent owners to the end, and also this node if its copy is known to be out of date.
     private mutating func moveSilentOwnersLast(in owners: inout [NodeID], for index: Int) {
         if case .verify = self.locks[index].purpose, owners.first == self.me { owners.append(owners.removeFirst()) }
         let quiet = self.peers.quiet
@@ -154,18 +157,19 @@ extension Node {
         owners = owners.filter { !quiet.contains($0) } + owners.filter { quiet.contains($0) }
     }
 
-    /// All owners have granted the lock. They count from the deadline, however late their word is read.
+    /// Starts the lease after all owners have granted the lock. It starts no later than the deadline, however late the
+    /// grants are processed.
     mutating func beginLease(_ index: Int) {
         let from = min(self.now.instant, self.locks[index].deadline)
         self.locks[index].writeBy = from.advanced(by: self.options.lockLease)
     }
 
-    /// The place of an owner in the order that all nodes agree on, whatever they know of the ring.
+    /// An owner's rank in the locking order. All nodes compute the same rank, whatever their view of the ring.
     static func rank(_ node: NodeID, _ token: Token) -> UInt64 {
         StableHash.xxh3(node.rawValue, seed: token.rawValue)
     }
 
-    /// Asks the next owner to lock the object, or reads it when all do.
+    /// Asks the next owner for its grant, or reads the object once all have granted.
     private mutating func askNext(_ index: Int) {
         guard self.locks[index].granted < self.locks[index].owners.count else {
             self.beginLease(index)
@@ -185,7 +189,7 @@ extension Node {
         self.onLockAnswer(from: self.me, tag, answer)
     }
 
-    /// An owner locks the object, has somebody before us in line, or cannot lock it.
+    /// Handles an owner's answer to a lock request: granted, queued or refused.
     mutating func onLockAnswer(from node: NodeID, _ tag: UInt64, _ answer: LockGrantTable.Answer) {
         self.stopTimer(.read, tag, at: node)
         guard let index = self.locks.index(of: tag), case .asking(let since, _) = self.locks[index].phase,
@@ -209,8 +213,10 @@ extension Node {
 
     // MARK: - Writing
 
-    /// Does the write that an object is locked for, dated after what was read and before any that was under way meanwhile. Whoever holds
-    /// it next must meet it, so it goes to as many owners as they count on.
+    /// Performs the write for which an object is locked.
+    ///
+    /// The write is timestamped after the value that was read, but before any plain write that was in flight meanwhile.
+    /// The next holder must see it, so its quorum is at least the bucket's W.
     mutating func writeLocked(_ index: Int, _ request: WriteRequest, _ target: ReplyTarget) {
         let left = self.locks[index].writeBy.since(self.now.instant)
         guard case .locked = self.locks[index].phase, left > .zero else {
@@ -246,7 +252,7 @@ extension Node {
             timeout: timeout + transfer)
     }
 
-    /// The write with everything that it takes from the locked read.
+    /// Completes the write with the context, timestamp and ballot from the locked read.
     private mutating func lockedWrite(_ index: Int, _ request: WriteRequest) -> WriteRequest {
         let read = self.locks[index].read
         let latest = self.locks[index].latest
@@ -257,15 +263,15 @@ extension Node {
         self.locks[index].strict?.hasProposed = true
         var put = request.asPut(limitedTo: read.record)
         put.proposal = WriteProposal(cluster: strict.cluster, ballot: ballot.second, isPlainSet: false)
-        // A write that came without a lock keeps its meaning. Its coordinator has the versions that were read.
-        // A restored value keeps its timestamp, even if it is written only where the key is absent.
+        // A write that came without a lock keeps its meaning. Its coordinator has the versions that were read. A
+        // restored value keeps its timestamp, even if it is written only when the key is absent.
         if case .write(let original) = self.locks[index].purpose, !original.ifAbsent || original.skipsClientLimits {
             return .put(put)
         }
         return self.prepared(.put(put), after: read.record, at: read.at, latest: latest)
     }
 
-    /// Ends the writes that were done under locks and have their answer.
+    /// Processes the responses to locked writes, and ends their locks.
     mutating func endLockedWrites() {
         while !self.locks.writes.isEmpty {
             let (tag, answer) = self.locks.writes.removeFirst()
@@ -295,10 +301,10 @@ extension Node {
                     self.locks[index].strict?.hasProposed = false
                 }
                 if !isStrict, self.now.instant >= self.locks[index].writeBy {
-                    // An owner may have let somebody else in, who did not see this write.
+                    // The lease has expired, so another holder may have locked the key without seeing this write.
                     response = .failed(.unknown(needed: needed, got: acks))
                 } else if self.requestLog[id] == nil {
-                    // Where another node coordinated, a client that asks again is answered from here.
+                    // If another node coordinated the write, log the result here too, to answer a client's retry.
                     self.requestLog.finish(id, response, at: self.now.instant)
                 }
             }
@@ -306,19 +312,19 @@ extension Node {
         }
     }
 
-    // MARK: - The end
+    // MARK: - Ending a lock
 
-    /// A client is done with what was locked for its request. A write that is under way ends it by itself.
+    /// Releases the locks of a client's request. A lock whose write is in flight is released when that write ends.
     mutating func release(_ id: RequestID) {
         if let coordination = self.transactions.requests.removeValue(forKey: id) { return self.release(coordination) }
         guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag) else { return }
         if case .writing = self.locks[index].phase { return }
-        // No write makes the owners equal, and a `WATCH` that reads fewer of them would fail again and again.
+        // No write will repair the stale owners, and a `WATCH` that reads fewer owners would keep failing.
         if self.now.instant < self.locks[index].writeBy { self.repairStale(index) }
         self.endLock(index, nil)
     }
 
-    /// Answers whoever waits, and lets the owners go.
+    /// Releases the grants, removes the operation, and sends `response`, if any, to all waiting callers.
     mutating func endLock(_ index: Int, _ response: ClientResponse?) {
         self.releaseGrants(index)
         let operation = self.locks.remove(index)
@@ -348,7 +354,7 @@ extension Node {
             } else if self.peers.connected.contains(node) {
                 self.send(node, .lock(withdraws ? .withdraw(tag: tag, name: name) : .release(tag: tag, name: name)))
             } else {
-                // It may hear us no longer, and yet think that we hear it.
+                // The owner is disconnected but may still keep the grant, so release it on reconnection.
                 self.locks.releasesOwed.append(
                     ReleaseOwed(
                         node: node, tag: tag, name: name,
@@ -357,7 +363,7 @@ extension Node {
         }
     }
 
-    /// Tells a node that can be reached again what it holds in vain.
+    /// Sends the releases that could not be sent while `node` was disconnected.
     mutating func sendReleasesOwed(to node: NodeID) {
         for owed in self.locks.releasesOwed where owed.node == node {
             self.send(node, .lock(.release(tag: owed.tag, name: owed.name)))
@@ -367,7 +373,7 @@ extension Node {
 
     mutating func chooseOthers(_ index: Int, than node: NodeID?) {
         self.releaseGrants(index)
-        // A new tag: an answer to the grants of before must not be taken for one to those that come.
+        // Use a new tag, so that a late answer to the old requests is not mistaken for an answer to the new ones.
         var operation = self.locks.remove(index)
         if let node { operation.unfit.append(node) }
         operation.path = .ordered
@@ -376,7 +382,7 @@ extension Node {
         self.chooseOwners(index)
     }
 
-    /// Passes silent owners by, and ends what is past its time.
+    /// Handles lock timers: renews leases, skips silent owners, and ends expired locks and grants.
     mutating func expireLocks() {
         let now = self.now
         self.expireGrants()
@@ -405,7 +411,7 @@ extension Node {
         if !self.peers.quiet.isEmpty { self.failLocksCutOff() }
     }
 
-    /// Too few owners lock the object, and the client waits no longer.
+    /// Fails the request with `unavailable`, because too few owners have granted the lock.
     mutating func failLock(_ index: Int, got: Int? = nil) {
         self.counters.unavailable += 1
         let needed = UInt8(
@@ -414,7 +420,8 @@ extension Node {
         self.endLock(index, .failed(.unavailable(needed: needed, got: got)))
     }
 
-    /// `node` can no longer be reached: whoever still waits for it asks others, and what is locked for it ends soon.
+    /// Handles `node` becoming unreachable. Locks that wait for it use other owners, and its own grants here expire
+    /// soon.
     mutating func failLocks(at node: NodeID) {
         self.locks.grants.shorten(node, to: self.now.instant.advanced(by: self.leaseAtOwner))
         self.found.removeAll(keepingCapacity: true)

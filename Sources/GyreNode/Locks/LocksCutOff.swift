@@ -1,19 +1,22 @@
 import GyreBase
 import GyreMembership
 
-/// Locks that a cut in the network keeps waiting: for silent owners, or in line behind others who wait for those.
+/// Early failure of locks that a network partition blocks. Such a lock waits for a silent owner, or is queued behind a
+/// lock that does.
 extension Node {
-    /// So long does a lock wait in all while one of its owners says nothing.
+    /// The maximum total wait of a lock while one of its owners is silent.
     private static let waitBesideSilence = TimeSpan.milliseconds(1_750)
 
-    /// One that stands in line asks only one owner, and would not notice that others are gone.
+    /// Starts monitoring all readers of a queued lock for silence. It asks only one owner, and would not otherwise
+    /// notice that others have failed.
     mutating func lookAtOwners(_ index: Int) {
         for node in self.locks[index].replicas.readers where node != self.me {
             self.peers.quiet.look(at: node, self.now.instant)
         }
     }
 
-    /// Ends what has found too few owners once the others have been silent for too long, and what has waited too long beside a silent one.
+    /// Fails the locks that lack a quorum because owners have been silent for too long, and those that have waited for
+    /// `waitBesideSilence` while an owner is silent.
     mutating func failLocksCutOff() {
         let now = self.now.instant
         self.found.removeAll(keepingCapacity: true)
@@ -25,7 +28,7 @@ extension Node {
         let name = self.locks[index].name
         let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
         let quiet = self.peers.quiet
-        // A node that has crashed is not connected, and what it held is free in a moment.
+        // Only connected owners count. A crashed node is disconnected, and its locks are released shortly.
         if self.locks[index].hasWaited(Self.waitBesideSilence, at: now),
             replicas.owners.contains(where: {
                 self.peers.connected.contains($0) && quiet.silence(of: $0, at: now) >= LockOperation.lineInterval * 2

@@ -5,9 +5,10 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Reading an object that its owners hold (docs/internals/strict-keys.md#locks).
+/// Reading an object after its owners have granted the lock (docs/internals/strict-keys.md#locks).
 extension Node {
-    /// Lets fallbacks make up for owners that cannot be read, as they do for a get. False where there are too few readers even so.
+    /// Chooses the replicas to read. As in a get, fallbacks replace unavailable owners. Returns false if there are
+    /// still too few readers.
     mutating func chooseReaders(_ index: Int, among owners: [NodeID]) -> Bool {
         self.locks[index].replicas.choose(owners)
         let needs = self.locks[index].needs
@@ -23,19 +24,22 @@ extension Node {
         return self.locks[index].replicas.readers.count >= needs.all && owners.count >= needs.primaries
     }
 
-    /// All lock the object: it is read from every owner that can be reached, since a write that fallbacks took is known to one of
-    /// them only.
+    /// Reads the object after all grants have arrived. Every reachable owner is read, because a write that fallbacks
+    /// accepted may be known to only one owner.
     mutating func readLocked(_ index: Int) {
         let readers = self.locks[index].replicas.readers
         self.locks[index].strict?.confirming = nil
         self.locks[index].phase = .reading(since: self.now.instant)
         self.locks[index].replicas.begin()
-        // This node is the first, if it is an owner.
+        // The first reader returns the whole record. It is this node, if this node is an owner.
         for (place, node) in readers.enumerated() { self.fetchLocked(index, from: node, whole: place == 0) }
     }
 
-    /// Where this node and one other suffice, it takes its own grant, and has the other read with its grant: a digest counts only if all locked
-    /// the object when it was read. Neither stands in line, so their order cannot lead to a deadlock. False where nothing was done.
+    /// Tries the quick path, for a lock that needs only this node and one other owner. Returns false if it does not
+    /// apply.
+    ///
+    /// This node takes its local grant first, and the other owner returns its digest with its grant. That digest is
+    /// valid because both grants stood when it was read. Neither request is queued, so this order cannot deadlock.
     mutating func lockQuickly(_ index: Int) -> Bool {
         let tag = self.locks.tag(index)
         let name = self.locks[index].name
@@ -45,8 +49,8 @@ extension Node {
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
         self.locks[index].owners.swapAt(0, localIndex)
-        // Without fallbacks, these two have every write that W owners have acknowledged. A sibling that a crash has left on a third owner
-        // must be found for a journal, or each write would have to send it the whole.
+        // Without fallbacks, these two owners have every write that W owners have acknowledged. A journal still reads
+        // all owners: a sibling that a crash left on a third owner would force each write to send it the whole journal.
         if self.locks[index].readOptions.after ?? .start == .start, self.locks[index].needs.all <= 2,
             !self.locks[index].isLockedByFew,
             self.ring.members.count <= self.quorum.replicas
@@ -86,7 +90,7 @@ extension Node {
         }
     }
 
-    /// The own disk has answered.
+    /// Handles the local disk's reply to a locked read.
     mutating func onLockedRead(_ tag: UInt64, _ outcome: StorageOutcome) {
         let answer: FetchOutcome =
             switch outcome {
@@ -103,7 +107,7 @@ extension Node {
         self.onLockedReadReply(from: self.me, tag, answer)
     }
 
-    /// An owner has said what it has.
+    /// Handles a replica's answer to a locked read.
     mutating func onLockedReadReply(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.locks.index(of: tag), self.locks[index].strict?.confirming == nil else { return }
         switch self.locks[index].phase {
@@ -114,7 +118,7 @@ extension Node {
             self.beginLease(index)
             guard outcome.isReading else { break }
             self.fetchLocked(index, from: self.me, whole: true)
-        // It speaks an older version of the protocol, without grants.
+        // The owner uses an older protocol version that has no grants.
         case .asking: return self.onLockAnswer(from: node, tag, .granted)
         case .reading: break
         case .looking, .locked, .writing: return
@@ -126,7 +130,7 @@ extension Node {
     mutating func noteAnswer(_ index: Int, from node: NodeID, _ outcome: FetchOutcome) {
         let tag = self.locks.tag(index)
         guard self.locks[index].replicas.isWaiting(for: node) else { return }
-        // A late answer to the question before.
+        // Ignore a late answer to the earlier request for only the journal's tail.
         if self.locks[index].readOptions.after == nil, case .record(let record) = outcome, Siblings.isTail(record) {
             return
         }
@@ -151,7 +155,7 @@ extension Node {
         }
     }
 
-    /// All is known: the client is told, or the put is done.
+    /// Completes the read after all answers have arrived, and carries out the lock's purpose.
     private mutating func concludeLock(_ index: Int) {
         let transaction = self.locks[index].purpose.transaction
         if let transaction, !self.keepReaders(index, in: transaction) { return self.endLock(index, .failed(.conflict)) }
@@ -165,7 +169,7 @@ extension Node {
         }
         let name = self.locks[index].name
         let readOptions = self.locks[index].readOptions
-        // A holder that cannot be repaired by a tail could prepare no later one.
+        // A holder that a tail cannot repair could not prepare later tails either, so it needs the whole record.
         let canRepair =
             transaction == nil || self.locks[index].strict != nil || readOptions.headOnly || readOptions.after == nil
             || !Siblings.isTail(record)
@@ -173,7 +177,7 @@ extension Node {
         guard readOptions.suffices(record), canRepair, !readOptions.lacksNumbers(of: record, at: self.now.wall) else {
             self.locks[index].readOptions.after = nil
             if let transaction { self.locks[index].replicas.removeReaders { transaction.holder($0) == nil } }
-            // All have just answered, and a long journal takes its time.
+            // Extend the timeout: all readers have just answered, and a long journal takes time to transfer.
             self.locks[index].rounds += 3
             self.locks[index].allowTransfer(of: record, at: self.now.instant)
             return self.readLocked(index)
@@ -199,8 +203,8 @@ extension Node {
         self.locks[index].read = (record, self.now.wall)
         if case .found(let shown) = response { self.locks[index].latest = Siblings.latestTime(of: shown) }
         self.locks[index].stale = stale.map(\.node)
-        // The last entry of a journal may still be on its way to an owner from another node, and the next one would overtake it.
-        // A write without a ballot supersedes a pinned version only if its coordinator has that version.
+        // Repair now, or a journal's next entry could overtake the last one, which another node may still be sending.
+        // Also, a write without a ballot supersedes a pinned version only if its coordinator has that version.
         if !stale.isEmpty,
             transaction != nil || Siblings.isTail(record)
                 || self.locks[index].strict == nil && Siblings.hasBallots(record)
@@ -218,7 +222,7 @@ extension Node {
         self.locks[index].stale = []
     }
 
-    /// Gives up on late readers where possible. The owners that lock the key must answer, and so must R replicas.
+    /// Skips late readers where possible. The owners that granted the lock must answer, and so must R replicas.
     mutating func passBySilentReaders(_ index: Int) {
         let waiting = self.locks[index].replicas.waiting
         for node in waiting where node != self.me { self.peers.quiet.look(at: node, self.now.instant) }

@@ -4,7 +4,7 @@ package import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// Keeps the buckets of large collections strict, because these collections are read-only elsewhere
+/// Keeps buckets that contain large collections strict, because such collections are read-only in other buckets
 /// (docs/internals/collections.md#large-collections).
 ///
 /// The setting `strict-redis` is used instead of `sloppy=off` for three reasons. A joining node receives it before the
@@ -16,7 +16,7 @@ extension Node {
         guard self.hasAdopted(.largeValues) else { return [] }
         switch request {
         case .bucketSet(let name, let changes):
-            // The node has a better error for a change that is invalid.
+            // An invalid change is rejected elsewhere, with a more specific error.
             guard self.refusal(of: changes, to: name) == nil else { return [] }
             var properties = self.buckets.staged.properties(of: name.bytes) ?? BucketProperties()
             for change in changes { properties.apply(change) }
@@ -54,7 +54,7 @@ extension Node {
         self.event(.keptStrict(key.name))
     }
 
-    /// How many of the large collections that this node owns are in each state that the status reports.
+    /// The number of this node's large collections in each state, for the status report.
     package mutating func largeCollectionStates() -> [LargeCollectionState: Int] {
         var counts: [LargeCollectionState: Int] = [:]
         for key in self.storedLargeCollections() {

@@ -3,7 +3,7 @@ package import GyreMessages
 import GyreRing
 import NIOCore
 
-/// What a node tells operators about strict keys.
+/// Status reporting for strict keys.
 extension Node {
     /// The effective `sloppy` property of a bucket, and the state of its strict guarantee.
     package mutating func strictness(of bucket: BucketName) -> BucketStrictness {

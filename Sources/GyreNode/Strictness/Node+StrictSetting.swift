@@ -10,7 +10,8 @@ extension Node {
     /// Whether Redis databases default to `sloppy=off`.
     package var isRedisStrict: Bool { self.strictness.isRedisStrict }
 
-    /// Whether this node may write records: it serves clients, and no member can go back to a version that ignores them.
+    /// Whether this node may write strictness records. It must be a member, and no member may be able to roll back to a
+    /// version that ignores them.
     var storesStrictness: Bool {
         mutating get { self.hasAdopted(.ballots) && self.clusterID != nil && !self.isNoMember }
     }
@@ -31,8 +32,8 @@ extension Node {
         self.reviewStrictBuckets()
     }
 
-    /// Stores `--strict-redis on` as the cluster's first choice. Every command writes a counter that is at least as large, so a
-    /// restart with the option never undoes one.
+    /// Stores `--strict-redis on` as the cluster's initial setting. An operator's command always writes a counter that
+    /// is at least as large, so a restart with the option never undoes a command.
     mutating func storeStrictOption() {
         let setting = self.strictness.record(.redisSetting)
         if setting.counter == 0, self.options.isRedisStrict == true {
@@ -66,10 +67,10 @@ extension Node {
         self.strictness.switchover.wake()
     }
 
-    /// The disk has the table.
+    /// Acknowledges a change once the table is on disk.
     mutating func onStrictnessKept(_ target: ReplyTarget) { self.answer(target, .inquired(ByteBuffer())) }
 
-    /// A member says something about strict keys.
+    /// Handles a member's message about strictness records or the progress of a switch.
     mutating func onStrictness(from node: NodeID, _ message: StrictnessMessage) {
         guard self.clusterID != nil else { return }
         switch message {

@@ -28,7 +28,7 @@ extension Node {
 
     private static let redisDatabases = BucketName.redisDatabases.sorted()
 
-    /// Takes the next steps; called with every tick.
+    /// Advances the switch of buckets to strict keys. Called on every tick.
     mutating func continueStrictness() {
         guard self.strictness.switchover.beginReview(at: self.now.instant) else { return }
         self.announceStrictSetting()
@@ -50,7 +50,8 @@ extension Node {
 
     /// Ends the guarantee of every bucket for which this node does not use ballots.
     ///
-    /// A change of a property or of the setting calls this in the same step, so even a brief switch back needs a new repair.
+    /// This runs in the same step as a change of a property or of the setting. A bucket that is not strict even briefly
+    /// therefore needs a new repair.
     mutating func reviewStrictBuckets() {
         guard self.storesStrictness else { return }
         var ended: [StrictnessRecord] = []
@@ -92,8 +93,8 @@ extension Node {
         let id = words.reduce(0) { StableHash.xxh3($1, seed: $0) } | 1
         guard id != self.strictness.switchover.round?.id else { return }
         self.endSwitchRound()
-        // The disk requests among these include the one that stores `records`. After a restart, the node therefore still knows
-        // that it must report a switch back.
+        // These operations include the disk request that stores `records`. After a restart, the node therefore still
+        // knows that it must report if a bucket stops being strict.
         let operations = self.tagsHoldingRecords + self.forwards.tags
         self.strictness.switchover.round = Switchover.Round(id: id, records: records, earlierOperations: operations)
     }
@@ -135,7 +136,7 @@ extension Node {
         self.strictness.switchover.round = round
     }
 
-    /// Whether this node holds nothing that belongs to other nodes, and its own partitions can be compared.
+    /// Whether this node has no hints or handovers left to deliver, and its own partitions can be compared.
     private var isReadyForSwitchRepair: Bool {
         mutating get {
             !self.handoff.hasHints && self.ringChange.handovers.isEmpty && !self.repairs.mustRebuild
@@ -151,7 +152,7 @@ extension Node {
         let purpose = ExchangePurpose.strictSwitch(number: self.strictness.switchover.repairCount)
         var plan = ComparisonPlan(purpose: purpose, coordinator: self.me, pairs: [], retryUntil: .distantFuture)
         let count = self.options.partitionCount
-        // Nodes begin at different partitions, or they would send the same records at the same time.
+        // Each node begins at a different partition, so that nodes do not send the same records at the same time.
         let first = Int(StableHash.xxh3(self.me.rawValue) % UInt64(count))
         for step in 0..<count {
             let partition = (first + step) % count

@@ -2,12 +2,12 @@ package import GyreBase
 import GyreMessages
 import NIOCore
 
-/// The stored records about strict keys cannot be read although their checksum is right.
+/// The stored strictness records cannot be decoded, although their checksum is valid.
 package struct StrictnessDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
     /// What is wrong with the bytes.
     package let reason: DecodeError
 
-    /// For a person.
+    /// The error message for the operator.
     package var description: String {
         "cannot read the stored strict-redis setting (\(self.reason)); "
             + "either a newer version of Gyre wrote it or this is a bug"
@@ -18,7 +18,7 @@ package struct StrictnessDocumentError: Error, Equatable, Sendable, CustomString
 struct StrictnessState: ~Copyable {
     /// The records, which all members of the cluster replicate.
     private(set) var table = RecordTable<StrictnessRecord>()
-    /// The cluster's choice if it has stored one, and otherwise this node's option.
+    /// The cluster's stored setting if there is one, and otherwise this node's option.
     private(set) var isRedisStrict: Bool
     /// The value of `isRedisStrict` that the operator expects: the option at first, and then the last one logged.
     var announcedSetting: Bool
@@ -26,7 +26,7 @@ struct StrictnessState: ~Copyable {
     var switchover = Switchover()
     /// When the next peer is sent the hash of the table.
     var gossipAt = Instant.start
-    /// Selects that peer.
+    /// The round-robin index of the peer that receives the hash.
     var gossipTurn = 0
 
     /// Reads what `document(of:)` wrote. Records of another cluster than `cluster` are discarded.
@@ -59,7 +59,7 @@ struct StrictnessState: ~Copyable {
         self.table[name] ?? StrictnessRecord(name: name, counter: 0)
     }
 
-    /// Takes in records that are sorted by name, and returns whether the table changed.
+    /// Merges records that are sorted by name, and returns whether the table changed.
     @discardableResult
     mutating func merge(sorted records: [StrictnessRecord]) -> Bool {
         guard self.table.merge(sorted: records) else { return false }

@@ -6,7 +6,7 @@ struct CombinedCommit {
     /// How long the coordinator waits for the second holder before it accepts the commit itself.
     static let acceptDelay = TimeSpan.milliseconds(3)
 
-    /// Whether another holder has prepared. Only then do the votes suffice, so that the coordinator may accept.
+    /// Whether another holder has prepared. Only then are there enough votes for the coordinator to accept.
     var hasQuorum = false
     var hasLocalAcceptance = false
     /// The other holders that were asked to prepare, and have not declined.
@@ -20,7 +20,7 @@ extension Node {
         guard self.hasAdopted(.fastCommits), coordination.holders.count == 3, coordination.passed.isEmpty else {
             return false
         }
-        // If this node cannot prepare, the loss of its only author ends the transaction, for which nobody else was asked.
+        // This node must be the only author. If it cannot prepare, the transaction ends before others are asked.
         guard coordination.authors == [self.me] else { return false }
         // Recovery begins soon after the proposal, and would abort a transaction whose records are still on their way.
         guard coordination.bytes <= Self.timedBytesMax else { return false }
@@ -34,7 +34,8 @@ extension Node {
         }
     }
 
-    /// The coordinator's entry is on disk. From here on, the commit may take effect whatever this node does.
+    /// Asks the other holders to prepare, once the coordinator's entry is on disk. From here on, the commit may take
+    /// effect whatever this node does.
     mutating func proposeCombinedCommit(_ coordination: Coordination, _ parties: Parties) {
         coordination.phase = .deciding
         coordination.deadline = self.now.instant.advanced(by: Self.waitMost)
@@ -53,7 +54,8 @@ extension Node {
         if coordination.holders.count < 3 { _ = self.acceptCombinedCommit(coordination) }
     }
 
-    /// Adds the acceptance of this node in place of a holder that is late or gone. Returns false if there is none to add.
+    /// Accepts the commit on this node in place of a late or failed holder. Returns false if that is not possible or
+    /// already done.
     mutating func acceptCombinedCommit(_ coordination: Coordination) -> Bool {
         guard coordination.phase == .deciding, let combined = coordination.combined, combined.hasQuorum,
             !combined.hasLocalAcceptance,
@@ -64,7 +66,7 @@ extension Node {
         return true
     }
 
-    /// Aborts the transaction if all other holders have declined, so that nobody can accept its commit.
+    /// Aborts the transaction if all other holders have declined, because no node can then accept its commit.
     mutating func abortIfAllDeclined(_ coordination: Coordination, latest node: NodeID) -> Bool {
         coordination.combined?.candidates.removeAll { $0 == node }
         guard coordination.phase == .deciding, let combined = coordination.combined, combined.candidates.isEmpty,

@@ -59,7 +59,7 @@ extension Node {
         self.ask(holder, coordination, .vote(VoteRequest(grant: grant, reads: reads, preparation: preparation)))
     }
 
-    /// Whether a holder's disk takes its records, as far as this node knows.
+    /// Whether a holder's disk has room for its records, as far as this node knows.
     private func hasRoom(at holder: Coordination.Holder, for coordination: Coordination) -> Bool {
         guard let room = holder.fullDisk else {
             return holder.node != self.me || self.disk.fits(transaction: coordination.records(of: holder))
@@ -68,7 +68,8 @@ extension Node {
         return room.takes(records.map(\.record), coordination.diskNeed) && room.fits(transaction: records)
     }
 
-    /// Applies a write to what all holders have, under the dot of one of them. That one has issued no other dot for the key since it was read.
+    /// Builds the new record by applying a write to the record that was read. The write uses the dot of one holder, the
+    /// author, which has issued no other dot for the key since the read.
     private mutating func makeRecord(of write: WriteRequest, in coordination: Coordination) throws(Failure) {
         guard let place = coordination.places[write.name], let read = coordination.keys[place].read else {
             throw .badRequest("a transaction cannot write a key that it has not read")
@@ -99,14 +100,14 @@ extension Node {
                 if !coordination.authors.contains(author.node) { coordination.authors.append(author.node) }
                 update = self.update(for: put, dot, proposal: proposal)
             } else {
-                // Older programs give no dots when their disks are full, and must still delete.
-                // A name that is used once claims no other write.
+                // Older versions grant no dots when their disks are full, but deletes must still work. A single-use
+                // author ID is safe, because its dot covers no other write.
                 let name = self.authors.drawTemporary()
                 guard isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
                 update = self.update(for: put, dot, proposal: proposal)
             }
         }
-        // Fails where the author's lock has ended, and a later dot of it was read.
+        // This fails if the author's lock has ended and the read saw a later dot of that author.
         guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .conflict }
         coordination.keys[place].record = record
         coordination.bytes += record.readableBytes
@@ -115,7 +116,8 @@ extension Node {
         }
     }
 
-    /// A holder has prepared, or its locks still stand. With `hasAccepted`, it needs no proposal.
+    /// Handles a yes vote: the holder has prepared, or its locks still stand. With `hasAccepted`, it has also accepted
+    /// the commit and needs no proposal.
     mutating func onYes(_ coordination: Coordination, from node: NodeID, hasAccepted: Bool = false) {
         guard [.voting, .deciding, .committed].contains(coordination.phase), let holder = coordination.holder(node),
             !holder.hasVoted
@@ -141,11 +143,11 @@ extension Node {
             of: coordination.id, parties, to: parties.deciders.filter { coordination.holder($0)?.hasVoted ?? false })
     }
 
-    /// A holder will never prepare the transaction.
+    /// Handles a holder's statement that it will never prepare the transaction.
     mutating func onDeclined(_ coordination: Coordination, from node: NodeID, hasOtherRecords: Bool) {
         if hasOtherRecords, let holder = coordination.holder(node) { self.noteDifference(at: holder, in: coordination) }
         if self.abortIfAllDeclined(coordination, latest: node) { return }
-        // The next attempt repairs the holder, so it need not pause as it does for missing owners.
+        // Abort without the pause used for missing owners, because the next attempt repairs the holder.
         if hasOtherRecords, coordination.phase == .voting,
             !coordination.isCarried(by: { $0 != node && coordination.holder($0) != nil })
         {
@@ -159,7 +161,7 @@ extension Node {
         case (.voting, .abort): self.abort(coordination, .conflict)
         case (.deciding, .abort) where self.isAbortCertain(of: coordination): self.end(coordination, .failed(.conflict))
         case (.deciding, .abort):
-            // It may be that of a recovery which came after a commit was forgotten.
+            // The abort may come from a recovery that ran after the commit was applied and forgotten.
             self.end(coordination, .failed(.unknown(needed: UInt8(self.quorum.majority), got: 0)))
         case (.deciding, .commit):
             self.counters.transactionsCommitted += 1
@@ -172,13 +174,15 @@ extension Node {
         }
     }
 
-    /// A commit is forgotten only after every holder has learned of it. If this node is a holder, none was forgotten.
+    /// Whether an `abort` outcome proves that the transaction did not commit. A commit is forgotten only after every
+    /// holder has learned of it, so this is certain if this node is a holder.
     private func isAbortCertain(of coordination: Coordination) -> Bool {
         // After the deadline, the others may have removed this node, and have finished without it.
         self.now.instant < coordination.deadline && coordination.parties?.holders.contains(self.me) == true
     }
 
-    /// Keeps the next piece of the records for owners that have not prepared them, once no vote is waited for.
+    /// Stores the next batch of records as hints for the owners that have not prepared them. Does nothing until all
+    /// votes have arrived or the deadline has passed.
     mutating func hintMissing(_ coordination: Coordination) {
         let areAllIn = coordination.holders.allSatisfy(\.hasVoted)
         if areAllIn, coordination.passed.isEmpty { return self.end(coordination, .transacted) }
@@ -203,7 +207,7 @@ extension Node {
 }
 
 extension Coordination {
-    /// What is written of a holder's keys.
+    /// The records that the transaction writes to a holder's keys.
     fileprivate func records(of holder: Holder) -> [NamedRecord] {
         holder.places.compactMap { place in
             self.keys[place].record.map { NamedRecord(name: self.keys[place].name, record: $0) }

@@ -4,7 +4,7 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// The coordinator's side of a transaction until its commit: locks at all owners that answer.
+/// The coordinator's side of a transaction before its commit: acquiring locks from all responsive owners.
 extension Node {
     mutating func beginTransaction(
         _ request: RequestID, _ names: [ObjectName], defersValidation: Bool, _ target: ReplyTarget
@@ -35,7 +35,7 @@ extension Node {
             }
             var least = self.overlap(in: name.bucket)
             if self.quorums.each(\.majority).isBelow(least) {
-                // With a small W, what only dead owners have cannot be waited for.
+                // A small W needs more than a majority of grants, but do not wait for owners that are dead.
                 let alive = replicas.reachablePlaces { self.membership.isAlive($0) }
                 if !replicas.suffices(alive, overlap: least) {
                     least = Needed(replicas.count(alive))
@@ -53,8 +53,10 @@ extension Node {
         self.continueLocking(coordination)
     }
 
-    /// Asks for all locks that are missing. Where the first of them is taken, it gives back all behind it and waits there: so a transaction only ever
-    /// waits for a lock above all that it has, and no two wait for each other.
+    /// Requests all missing locks.
+    ///
+    /// If the first missing lock is taken, the transaction releases all later locks and queues for that one. It thus
+    /// only waits for a lock that is ordered after all locks that it has, which prevents deadlocks.
     private mutating func continueLocking(_ coordination: Coordination) {
         guard coordination.holders.allSatisfy({ $0.question == nil }) else { return }
         let missing = coordination.holders.filter { $0.count < $0.places.count }
@@ -102,7 +104,7 @@ extension Node {
         _ dot: Dot?
     ) {
         guard coordination.phase == .locking, case .lock(round, _, let names, _) = holder.question else { return }
-        // Under another number, the earlier locks have ended meanwhile.
+        // A different grant number means that the holder's earlier locks have ended.
         guard holder.grant ?? grant == grant, (0...names.count).contains(count - holder.count) else {
             return self.passBy(holder.node, in: coordination)
         }
@@ -111,7 +113,7 @@ extension Node {
         self.continueLocking(coordination)
     }
 
-    /// Goes on without an owner, if the others are enough.
+    /// Continues without an owner, or fails the attempt if the remaining owners are too few.
     mutating func passBy(_ node: NodeID, in coordination: Coordination) {
         guard let holder = coordination.holder(node), !holder.hasVoted else { return }
         coordination.holders.removeAll { $0 === holder }
@@ -125,7 +127,8 @@ extension Node {
         if coordination.phase == .locking { self.continueLocking(coordination) }
     }
 
-    /// Too few owners take part. Another attempt is worth it unless too many are dead or have been silent for long.
+    /// Fails an attempt in which too few owners take part. The failure is retryable unless too many owners are dead or
+    /// have long been silent.
     mutating func failForOwners(_ coordination: Coordination) {
         let now = self.now.instant
         _ = self.includeSlowOwners(after: coordination)
@@ -145,7 +148,7 @@ extension Node {
         (coordination.phase, coordination.lookAt) = (.pausing, now.advanced(by: Self.lookInterval))
     }
 
-    // MARK: - Time
+    // MARK: - Timers
 
     mutating func continueCoordinating(_ coordination: Coordination) {
         let now = self.now.instant
@@ -177,7 +180,8 @@ extension Node {
         }
     }
 
-    /// An owner that is needed, or at which the transaction stands in line, is waited for as long as it says anything at all.
+    /// Whether to stop waiting for a holder. A holder that is indispensable, or at which the transaction is queued, is
+    /// waited for as long as it sends any messages.
     private mutating func isTooSlow(_ holder: Coordination.Holder, _ coordination: Coordination) -> Bool {
         let now = self.now.instant
         let silence = holder.node == self.me ? .zero : self.peers.quiet.look(at: holder.node, now)
@@ -193,9 +197,9 @@ extension Node {
         return coordination.isCarried { $0 != holder.node && coordination.holder($0) != nil }
     }
 
-    // MARK: - The end
+    // MARK: - Ending a transaction
 
-    /// The executor is done with a transaction. A commit that is under way goes on.
+    /// Releases a transaction that the executor has finished with. A commit in progress continues.
     mutating func release(_ coordination: Coordination) {
         if coordination.phase == .locking || coordination.phase == .locked { self.abort(coordination, .conflict) }
     }
@@ -229,6 +233,6 @@ extension Node {
 }
 
 extension Coordination {
-    /// What its records may take on their way to a disk, at 10 MB a second.
+    /// The time allowed for transferring and storing the records, at 10 MB/s.
     var transferTime: TimeSpan { .microseconds(Int64(self.bytes / 10)) }
 }

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// One attempt at a transaction, at the node that a client has asked.
+/// One attempt at a transaction, on the node that received the request.
 final class Coordination {
     enum Phase {
         case locking
@@ -14,7 +14,7 @@ final class Coordination {
         case deciding
         /// Owners that have not prepared get the records as hints.
         case committed
-        /// It has no locks. The executor hears of it after a pause, since too few owners grant any.
+        /// Too few owners granted locks, and all locks were released. The executor is told after a pause.
         case pausing
         case over
     }
@@ -22,74 +22,76 @@ final class Coordination {
     struct Key {
         let name: ObjectName
         let replicas: ReplicaSet
-        /// Those of the rings that `replicas` are from.
+        /// The quorums of the rings from which `replicas` was computed.
         let quorums: Quorums
-        /// So many owners have to hold it, if that is more than a majority.
+        /// The minimum number of owners that must lock the key, if that exceeds a majority.
         var least: Needed
-        /// What was read, when, and the date of the value that was shown. Long values are left out.
+        /// The record that was read, the time of the read, and the timestamp of the returned value. Long values are
+        /// omitted.
         var read: (record: ByteBuffer, at: WallTime, latest: HybridTime?)?
-        /// Nil unless it was read from one holder only.
+        /// Nil unless the key was read from only one holder.
         var deferredRead: DeferredRead?
-        /// The ballot of its write, if the key is strict.
+        /// The ballot of the write, if the key is strict.
         var proposal: WriteProposal?
-        /// Whether its read has left an open promise to the write.
+        /// Whether the read found an open promise, and relies on the write to close it.
         var hasOpenPromise = false
-        /// What is written.
+        /// The record to write; nil if the key is not written.
         var record: ByteBuffer?
     }
 
     /// An owner of some of the keys.
     final class Holder {
         let node: NodeID
-        /// Its keys, as places in `keys`; it has locked the first `count`.
+        /// The holder's keys, as indexes into `keys`. It has locked the first `count` of them.
         var places: [Int] = []
         var count = 0
-        /// Whether somebody else had the next one.
+        /// Whether the holder's next key was locked by another request.
         var isBlocked = false
         var grant: UInt64?
         var dot: Dot?
-        /// What is left on its disk, if that is full.
+        /// The remaining space on the holder's disk; nil unless that disk is full.
         var fullDisk: DiskRoom?
         var round: UInt32 = 0
-        /// What it has not answered yet, since when, and when that is sent again.
+        /// The request that the holder has not answered yet. It was first sent at `askedAt` and is resent from
+        /// `repeatAt`.
         var question: TransactionMessage?
         var askedAt = Instant.start
         var repeatAt = Instant.start
         var hasVoted = false
-        /// In a transaction that writes nothing: whether it is known to have the records that were read.
+        /// In a read-only transaction, whether the holder is known to have the records that were read.
         var isValidated = false
 
         init(_ node: NodeID) { self.node = node }
     }
 
     let id: TransactionID
-    /// The state of the ring that it was begun under.
+    /// The ring generation when the attempt began.
     let generation: UInt64
     var phase = Phase.locking
-    /// That of the write among its own that a full disk refuses first.
+    /// The `DiskNeed` of the transaction's write that a full disk would refuse first.
     var diskNeed = DiskNeed.removal
-    /// Who waits for the step under way, and until when.
+    /// The caller that waits for the current step. `deadline` is when that step times out.
     var target = ReplyTarget.nobody
     var deadline = Instant.distantFuture
     var lookAt: Instant
-    /// In the order in which they are locked.
+    /// The keys, in locking order.
     var keys: [Key] = []
     var places: [ObjectName: Int] = [:]
-    /// Whether it stands in line for a key that is taken.
+    /// Whether the transaction queues for a locked key, instead of failing with `lockBusy`.
     var waits = true
     var holders: [Holder] = []
-    /// Owners that take no part, or no longer.
+    /// Owners that were skipped or have dropped out.
     var passed: [NodeID] = []
-    /// Whether some of those were only slow.
+    /// Whether any owner was skipped only because it was slow.
     var hasLeftOutOwners = false
-    /// The holders whose dots are in its records.
+    /// The holders whose dots the transaction's records use.
     var authors: [NodeID] = []
-    /// Nil until it is prepared, and where it writes nothing.
+    /// Nil before the commit begins, and in a read-only transaction.
     var parties: Parties?
     var bytes = 0
-    /// Whether its strict keys may be read from one holder.
+    /// Whether strict keys may be read from only one holder.
     var defersValidation = false
-    /// Whether it writes nothing, and waits for holders to compare their records.
+    /// Whether the transaction is read-only and is waiting for the holders to compare their records.
     var isValidating = false
     /// Nil unless the other holders prepare and accept in one step.
     var combined: CombinedCommit?
@@ -105,17 +107,17 @@ final class Coordination {
     /// Whether a key that is not written has an open promise.
     var leavesPromiseOpen: Bool { self.keys.contains { $0.hasOpenPromise && $0.record == nil } }
 
-    /// The first key from that place on of which too few owners count.
+    /// The first key, from index `place` on, for which too few owners satisfy `counts`.
     func lacking(from place: Int = 0, _ counts: (NodeID) -> Bool) -> Key? {
         self.keys[place...].first { !$0.replicas.suffices($0.replicas.reachablePlaces(counts), overlap: $0.least) }
     }
 
-    /// Whether the owners that count are enough for every key, and all authors are among them.
+    /// Whether the owners that satisfy `counts` form a quorum for every key and include all authors.
     func isCarried(by counts: (NodeID) -> Bool) -> Bool {
         self.authors.allSatisfy(counts) && self.lacking(counts) == nil
     }
 
-    /// The place of a holder's lock in the order that all transactions and all locks of one key keep.
+    /// The position of a holder's lock in the global locking order, which transactions and single-key locks share.
     func order(of holder: Holder, _ index: Int) -> (Int, UInt64, NodeID) {
         let place = holder.places[index]
         return (place, Node.rank(holder.node, self.keys[place].name.token), holder.node)

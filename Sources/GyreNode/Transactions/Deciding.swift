@@ -1,21 +1,22 @@
 import GyreBase
 import GyreMessages
 
-/// One ballot at the node that proposes.
+/// The proposer's state for one Paxos ballot.
 struct Attempt {
-    /// For so long a transaction is left to its coordinator, or to another node that recovers it.
+    /// How long a node leaves a transaction to its coordinator, or to another recovering node, before it starts a
+    /// recovery.
     static let delay = TimeSpan.milliseconds(500)
 
     let ballot: Ballot
-    /// Who is asked, and how many of them have to answer.
+    /// The nodes that are asked, and the number of answers needed.
     let voters: (nodes: [NodeID], needed: Int)
-    /// Who has promised, or once there is a proposal, accepted.
+    /// The voters that have promised or, once there is a proposal, accepted.
     var answered: [NodeID] = []
     /// The accepted proposal with the highest ballot among the promises.
     var highest: Proposal?
     var proposed: TransactionOutcome?
 
-    /// Counts an answer; true for the one that completes the quorum.
+    /// Counts an answer. Returns true if it completes the quorum.
     fileprivate mutating func count(_ node: NodeID) -> Bool {
         guard self.voters.nodes.contains(node), !self.answered.contains(node) else { return false }
         self.answered.append(node)
@@ -25,7 +26,8 @@ struct Attempt {
 
 /// The outcome of a transaction is one instance of Paxos among its deciders. Any node that knows of the transaction can finish it.
 extension Node {
-    /// A majority of the deciders. Where the operator has removed or replaced too many for that, all nodes of the transaction that are left.
+    /// The voters and their quorum, normally a majority of the deciders. If the operator has removed or replaced too
+    /// many deciders, all remaining participants must vote.
     func voters(of parties: Parties) -> (nodes: [NodeID], needed: Int) {
         let (deciders, majority) = (parties.deciders.filter { !self.isGone($0) }, parties.deciders.count / 2 + 1)
         guard deciders.count < majority else { return (deciders, majority) }
@@ -39,7 +41,7 @@ extension Node {
 
     // MARK: - Proposing
 
-    /// The coordinator has all votes that it needs.
+    /// Proposes the commit, once the coordinator has all the votes that it needs.
     mutating func proposeCommit(of id: TransactionID, _ parties: Parties, to prepared: [NodeID]) {
         let part = self.transactions.parts[id] ?? self.participate(in: id, .unlocked)
         part.parties = parties
@@ -53,7 +55,7 @@ extension Node {
         }
     }
 
-    /// Brings a transaction on that has been here for too long.
+    /// Recovers an overdue transaction: repeats its outcome if that is known, and otherwise begins a higher ballot.
     mutating func recover(_ part: Participation, random: inout SeededRandom) {
         guard let parties = part.parties, part.phase != .checking else { return }
         let now = self.now.instant
@@ -70,7 +72,7 @@ extension Node {
         let voters = self.voters(of: parties)
         guard !voters.nodes.isEmpty else { return self.forget(part) }
         guard voters.nodes.count(where: { self.answers($0) }) >= voters.needed else { return }
-        // The pause grows, so that slow disks and rivals let a ballot end.
+        // Back off exponentially, so that a ballot can finish despite slow disks and competing proposers.
         let pause = Int64(100) << min(part.attempts, 5)
         part.recoverAt = now.advanced(by: .milliseconds(random.within(pause...2 * pause)))
         part.attempts += 1
@@ -138,7 +140,8 @@ extension Node {
         self.tellWhenDurable(node, part.id, .accepted(proposal.ballot))
     }
 
-    /// False where the ballot comes too late, which its proposer is told.
+    /// Promises `ballot`. Returns false, and informs the proposer, if the outcome is known or a higher ballot was
+    /// promised.
     private mutating func promise(_ ballot: Ballot, to node: NodeID, _ part: Participation, _ parties: Parties) -> Bool
     {
         part.parties = parties
@@ -165,7 +168,7 @@ extension Node {
     // MARK: - Learning and forgetting
 
     mutating func onOutcome(_ part: Participation, _ outcome: TransactionOutcome, from node: NodeID) {
-        // Once all holders are done and deciders have forgotten, a late recovery finds `abort`. It changes nothing.
+        // Keep the first outcome. After the deciders have forgotten a commit, a late recovery finds `abort`.
         let outcome = part.outcome ?? outcome
         part.outcome = outcome
         if !part.askers.contains(node) { part.askers.append(node) }

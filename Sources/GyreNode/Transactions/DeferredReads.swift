@@ -7,7 +7,7 @@ import NIOCore
 /// A read of a strict key from one holder. The other holders compare their records with it before they vote.
 struct DeferredRead {
     let reader: NodeID
-    /// 0 if the reader has no record.
+    /// The digest of the record that was read; 0 if the reader has no record.
     let digest: UInt64
     let ballot: WriteBallot
 
@@ -18,7 +18,7 @@ struct DeferredRead {
 
 /// The coordinator's side of reads that are validated at the commit (docs/internals/transactions.md).
 extension Node {
-    /// The most keys that are remembered as differing between their owners.
+    /// The maximum number of keys that are remembered as differing between their owners.
     private static let differingKeysMax = 2 * TransactionLimits.keysMax
 
     /// Whether this read of a strict key may ask only one holder.
@@ -28,11 +28,11 @@ extension Node {
         // A new owner may lack the record, and the votes guarantee no more than a majority.
         guard key.replicas.lists == nil, reads <= key.quorums.read.majority else { return false }
         guard key.read == nil else { return key.deferredRead != nil }
-        // Only a read of all holders repairs them.
+        // A key that is known to differ must be read from all holders, because only that repairs them.
         return self.transactions.differingKeys.isEmpty || self.transactions.differingKeys.remove(key.name) == nil
     }
 
-    /// What a holder has to compare before it votes.
+    /// The reads that a holder must compare with its own records before it votes.
     func readsToValidate(at holder: Coordination.Holder, in coordination: Coordination) -> [VoteRequest.Read] {
         var reads: [VoteRequest.Read] = []
         for (position, place) in holder.places.enumerated() {
@@ -42,7 +42,8 @@ extension Node {
         return reads
     }
 
-    /// A holder has other records than those that were read. The next transaction on its keys reads all holders.
+    /// Records that a holder's records differ from those that were read. The next transaction on its keys reads all
+    /// holders.
     mutating func noteDifference(at holder: Coordination.Holder, in coordination: Coordination) {
         if self.transactions.differingKeys.count + holder.places.count > Self.differingKeysMax {
             self.transactions.differingKeys = []
@@ -52,9 +53,9 @@ extension Node {
         }
     }
 
-    // MARK: - Transactions that write nothing
+    // MARK: - Read-only transactions
 
-    /// Has the holders compare their records. Without a prepared entry, their locks may end right afterward.
+    /// Asks the holders to compare their records. They store no prepared entry, so their locks may end right afterward.
     mutating func validateReads(of coordination: Coordination) {
         coordination.isValidating = true
         for holder in coordination.holders {
@@ -66,7 +67,7 @@ extension Node {
         self.checkLocksIfValidated(coordination)
     }
 
-    /// A holder has the records that were read, and its locks stood when it compared them.
+    /// Handles a holder's confirmation that its records matched those that were read, while its locks stood.
     mutating func onValidated(_ coordination: Coordination, from node: NodeID) {
         guard coordination.phase == .voting, coordination.parties == nil, let holder = coordination.holder(node),
             !holder.isValidated

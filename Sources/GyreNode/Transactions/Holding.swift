@@ -6,9 +6,9 @@ import NIOCore
 
 /// An owner's side of a transaction: locks, the prepared entry, and the merge of its records.
 extension Node {
-    /// The most keys that are locked here at a time.
+    /// The maximum number of keys that are locked on this node at a time.
     private static let lockedMax = 16 * TransactionLimits.keysMax
-    /// Locks that nobody waits for end after their coordinator was silent for so long.
+    /// Uncontended locks are released after their coordinator has been silent for this long.
     private static let idleMost = TimeSpan.seconds(10)
 
     mutating func participate(in id: TransactionID, _ phase: Participation.Phase) -> Participation {
@@ -18,7 +18,7 @@ extension Node {
         return part
     }
 
-    /// Nobody else finishes a transaction while its coordinator is at work.
+    /// Records that the coordinator is active, which postpones recovery by this node.
     func noteCoordinator(of part: Participation) {
         part.heardAt = self.now.instant
         part.recoverAt = max(part.recoverAt, self.now.instant.advanced(by: Attempt.delay))
@@ -51,7 +51,7 @@ extension Node {
         self.takeLocks(part)
     }
 
-    /// Takes the wanted locks in order, as far as it can.
+    /// Takes the requested locks in order, until one is unavailable.
     mutating func takeLocks(_ part: Participation) {
         guard part.phase == .locking, !part.isInLine else { return }
         while let name = part.wanted.first, part.mayWait || self.locks.grants.isSoonFree(name) {
@@ -65,11 +65,11 @@ extension Node {
             }
         }
         part.wanted = []
-        // The transaction's dot claims all earlier ones of this node, so its reads must find them.
+        // The transaction's dot covers all earlier dots of this node, so its reads must see those writes.
         self.awaitWrites(for: part, includingMerges: false)
     }
 
-    /// It has come to the front of a line.
+    /// Handles the grant of a lock for which the transaction was queued.
     mutating func onGranted(_ part: Participation) {
         guard part.isInLine else { return }
         part.isInLine = false
@@ -78,7 +78,7 @@ extension Node {
         self.transactions.hasWork = true
     }
 
-    /// Goes on when the disk has done the writes of its keys that were begun.
+    /// Continues once the disk has finished the writes in flight to the transaction's keys.
     private mutating func awaitWrites(for part: Participation, includingMerges: Bool) {
         let grants = self.locks.grants
         var puts: [Int] = []
@@ -86,7 +86,7 @@ extension Node {
         self.puts.indices(into: &puts) { $0.stored == nil && grants.holder(of: $0.name) === part }
         if includingMerges { self.diskWork.indices(into: &merges) { $0.changed.flatMap(grants.holder) === part } }
         for index in puts { self.wait(for: self.puts.tag(index), part) }
-        // A record that waits for this very lock does not reach the disk before the transaction has ended.
+        // Skip merges that wait for this transaction's lock. They cannot reach the disk before it ends.
         for index in merges where !self.isDelayed(self.diskWork.tag(index), of: self.diskWork[index].changed) {
             self.wait(for: self.diskWork.tag(index), part)
         }
@@ -107,7 +107,7 @@ extension Node {
         }
     }
 
-    /// Takes the next step of its phase, unless the disk has to answer first.
+    /// Takes the next step of the transaction's phase, unless disk requests are outstanding.
     private mutating func proceed(_ part: Participation) {
         guard part.pending == 0 else { return }
         guard part.rest.isEmpty else { return self.askDisk(part) }
@@ -128,14 +128,14 @@ extension Node {
         }
     }
 
-    /// Checks or merges the next piece of the records.
+    /// Checks or merges the next batch of records.
     private mutating func askDisk(_ part: Participation) {
         let piece = part.rest.prefix(TransactionState.pieceMax)
         if part.phase == .checking {
             for one in piece {
                 let tag = self.diskTag(.transaction(.check(part, one)))
                 self.wait(for: tag.rawValue, part)
-                // `store` would hold the request back until this very transaction has ended.
+                // Bypass `store`, which would delay the request until this same transaction has ended.
                 self.effects.append(.store(.read(tag, one.name, .tail(after: .start))))
             }
         } else {
@@ -171,7 +171,7 @@ extension Node {
         if part.rest.isEmpty { self.proceed(part) } else { self.awaitWrites(for: part, includingMerges: true) }
     }
 
-    /// From now on reads of these keys wait.
+    /// Registers the records as prepared. From now on, reads of their keys wait.
     mutating func keep(_ records: [NamedRecord], in part: Participation) {
         part.records = records
         for one in records {
@@ -197,7 +197,7 @@ extension Node {
         if let outcome = part.outcome { self.apply(outcome, to: part) }
     }
 
-    // MARK: - The end
+    // MARK: - Applying the outcome
 
     mutating func apply(_ outcome: TransactionOutcome, to part: Participation) {
         switch (part.phase, outcome) {
@@ -207,20 +207,20 @@ extension Node {
             part.isBypassed = false
             self.proceed(part)
         case (.checking, .commit), (.merging, _): break
-        // The others have decided while it compares its records. It applies the commit when it has prepared.
+        // The commit was decided while this node was still comparing records. It is applied after the prepare.
         case (.locking, .commit) where part.voteRequest != nil: break
         case (.locking, _), (.unlocked, _), (_, .abort): self.unlock(part)
         }
     }
 
-    /// Ends locks that are not prepared, and tells their coordinator.
+    /// Releases the locks of an unprepared transaction, and informs its coordinator.
     mutating func refuse(_ part: Participation) {
         guard part.voteRequest == nil else { return self.decline(part, hasOtherRecords: false) }
         self.unlock(part)
         self.tell(part.id.coordinator, part.id, .refused)
     }
 
-    /// Ends all locks that are not prepared: the dots that came with them must not be used any more.
+    /// Releases the locks of all unprepared transactions, because the dots granted with them must no longer be used.
     mutating func refuseUnprepared() {
         for part in self.transactions.parts.values.sorted(by: { $0.id < $1.id }) where part.phase == .locking {
             self.refuse(part)
@@ -236,7 +236,8 @@ extension Node {
         if isWanted || silence >= Self.idleMost { self.refuse(part) }
     }
 
-    /// Ends its locks and its entry. The removal reaches the disk before any later entry of these keys does.
+    /// Releases the transaction's locks and removes its entry. The removal reaches the disk before any later entry for
+    /// these keys.
     mutating func unlock(_ part: Participation) {
         if part.phase == .prepared || part.phase == .merging {
             self.logRemoval(.entry, of: part.id)
@@ -277,7 +278,7 @@ extension Node {
 }
 
 extension DiskWork {
-    /// The object whose record it may change.
+    /// The object whose record this work may change.
     fileprivate var changed: ObjectName? {
         switch self {
         case .merge(_, _, let name, _), .proposal(_, _, let name, _), .readRepair(let name), .heal(let name),

@@ -2,9 +2,10 @@ import GyreBase
 import GyreMessages
 import GyreRing
 
-/// When transactions last wrote which keys here, by the lowest bits of their tokens. Keys that share these only cost a reader its locks.
+/// When transactions last wrote each key on this node. Keys are grouped into slots by the low bits of their tokens. A
+/// collision only makes a reader retry with locks.
 struct RecentWrites {
-    /// What an earlier life has written is not known.
+    /// The start of this incarnation. Earlier writes are unknown, so every slot counts as written at this time.
     private let since: Instant
     private var slots: [(open: Int, at: Instant)] = []
 
@@ -12,14 +13,14 @@ struct RecentWrites {
 
     static func slot(of name: ObjectName) -> UInt16 { UInt16(truncatingIfNeeded: name.token.rawValue) }
 
-    /// A record is prepared (1), or is so no longer (-1).
+    /// Records that a key has been prepared (`open` is 1) or is no longer prepared (-1).
     mutating func note(_ name: ObjectName, open: Int, at now: Instant) {
         if self.slots.isEmpty { self.slots = Array(repeating: (0, self.since), count: 1 << 16) }
         let slot = Int(Self.slot(of: name))
         self.slots[slot] = (self.slots[slot].open + open, now)
     }
 
-    /// For how many microseconds none of them has had a prepared record.
+    /// The time in microseconds since any of these slots last had a prepared record.
     func age(of slots: [UInt16], at now: Instant) -> UInt64 {
         var latest = self.since
         for slot in slots where !self.slots.isEmpty {
@@ -29,22 +30,23 @@ struct RecentWrites {
     }
 }
 
-/// The question whether reads without locks may have seen half of a transaction.
+/// A check whether reads without locks may have seen only part of a transaction.
 struct Probe {
     let target: ReplyTarget
     /// When the reads began.
     let since: Instant
     let deadline: Instant
-    /// The owners of the keys for which too few have answered.
+    /// The replica sets of the keys for which too few owners have answered.
     var open: [ReplicaSet]
     var answered: [NodeID] = []
 }
 
-/// A transaction of which reads saw half was prepared at a majority of each key at some moment while they ran. So a majority is asked afterwards.
+/// If reads saw only part of a transaction, it was prepared at a majority of each key's owners at some moment during
+/// the reads. A probe therefore asks a majority after the reads.
 extension Node {
     mutating func beginProbe(_ names: [ObjectName], since: Instant, _ target: ReplyTarget) {
         var (open, owners, partitions) = ([ReplicaSet](), [NodeID](), Set<Int>())
-        // Who reads one of several replicas has chosen not to wait for others.
+        // Skip buckets that read only one of several replicas. Their clients have chosen not to wait for the others.
         for name in names where self.quorum.replicas == 1 || !self.readsOne(in: name.bucket) {
             guard partitions.insert(self.ring.partition(of: name.token).index).inserted else { continue }
             let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
@@ -62,7 +64,7 @@ extension Node {
 
     mutating func onProbed(_ number: UInt64, from node: NodeID, _ microseconds: UInt64) {
         guard var probe = self.transactions.probes.removeValue(forKey: number) else { return }
-        // Twice the time and a millisecond allow for clocks of other rates, and for the age of a node's last look at its clock.
+        // Twice the duration plus a millisecond allows for clock drift and for a node's stale reading of its clock.
         let took = UInt64(clamping: self.now.instant.since(probe.since).nanoseconds / 1_000)
         guard microseconds > 2 * took + 1_000 else { return self.answer(probe.target, .failed(.conflict)) }
         probe.answered.append(node)

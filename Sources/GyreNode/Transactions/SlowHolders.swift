@@ -1,7 +1,8 @@
 import GyreBase
 import GyreMessages
 
-/// How a transaction does without slow owners (docs/internals/membership.md#slow-nodes). They get its records as hints.
+/// Leaving slow owners out of a transaction (docs/internals/membership.md#slow-nodes). They receive its records as
+/// hints.
 extension Node {
     /// After a transaction has needed an owner that it had left out, none are left out for this long.
     private static let inclusionTime = TimeSpan.seconds(1)
@@ -10,7 +11,7 @@ extension Node {
         self.avoidsAnyPeer && self.now.instant >= self.transactions.includesSlowOwnersUntil
     }
 
-    /// Takes slow owners that have not been asked yet out of the transaction, as far as the others suffice.
+    /// Removes slow owners that have not been asked yet from the transaction, as long as enough others remain.
     mutating func leaveOutSlowOwners(of coordination: Coordination) {
         guard self.mayLeaveOutOwners else { return }
         let unasked = coordination.holders.filter { $0.round == 0 }.map(\.node)

@@ -6,7 +6,7 @@ import NIOCore
 
 /// Reading a key of a transaction from its holders, as a `LockOperation` without grants of its own.
 extension Node {
-    /// Of a longer record the values are not kept until the commit.
+    /// A record larger than this is kept without its values until the commit.
     private static let keptBytesMax = 1_024
 
     mutating func read(_ get: GetRequest, in coordination: Coordination, _ target: ReplyTarget) {
@@ -39,13 +39,13 @@ extension Node {
         self.readLocked(self.locks.place(operation))
     }
 
-    /// Whether a holder's answer is waited for no longer.
+    /// Whether to stop waiting for a holder's answer to a read.
     mutating func passesBy(_ node: NodeID, reading index: Int, in coordination: Coordination) -> Bool {
         let now = self.now.instant
         guard coordination.holder(node) != nil, self.peers.quiet.silence(of: node, at: now) < QuietPeers.most else {
             return true
         }
-        // Another attempt reads the other holders.
+        // Only this holder is read. If it is skipped, another attempt reads the other holders.
         if self.locks[index].purpose.defersValidation {
             if self.stopsWaiting(for: node, in: coordination) { return true }
             return self.locks[index].hasWaited(TransactionState.silenceMost, at: now)
@@ -58,7 +58,8 @@ extension Node {
         return coordination.isCarried { $0 != node && coordination.holder($0) != nil }
     }
 
-    /// A holder that was not read cannot vouch for the key. False where that ends the transaction.
+    /// Drops the holders that were not read, because they cannot vouch for the key. Returns false if that ends the
+    /// transaction.
     mutating func keepReaders(_ index: Int, in coordination: Coordination) -> Bool {
         let replicas = self.locks[index].replicas
         for node in replicas.readers where !replicas.hasRead(node) {
@@ -71,7 +72,8 @@ extension Node {
         return coordination.phase == .locked
     }
 
-    /// Keeps what the record of a write is made from. Returns false if an earlier read of the key can no longer be validated.
+    /// Saves the result of a read, from which the commit builds the new record. Returns false if an earlier read of the
+    /// key can no longer be validated.
     mutating func noteRead(_ index: Int, in coordination: Coordination) -> Bool {
         let name = self.locks[index].name
         guard let place = coordination.places[name] else { return true }

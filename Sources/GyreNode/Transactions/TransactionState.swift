@@ -6,56 +6,57 @@ import NIOCore
 
 /// The records of transactions on a disk cannot be read.
 package struct TransactionRecordError: Error, CustomStringConvertible {
-    /// The explanation, for a person.
+    /// The error message for the operator.
     package var description: String {
         "the store's record of open transactions is corrupt; move the data directory away and start the node with "
             + "an empty one, so that it is rebuilt from the other nodes"
     }
 }
 
-/// All that a node knows of transactions (docs/internals/transactions.md). A value inside the node.
+/// A node's state for transactions (docs/internals/transactions.md).
 struct TransactionState {
     typealias Letter = (to: NodeID, id: TransactionID, message: TransactionMessage)
 
-    /// How often a coordinator asks again, or says that it is still at work.
+    /// How often a coordinator repeats a request or renews its locks.
     static let repeatInterval = TimeSpan.milliseconds(150)
-    /// After so long a silence an owner is passed by, and a coordinator loses locks that others wait for.
+    /// After this much silence, a coordinator skips an owner, and an owner releases a coordinator's contended locks.
     static let silenceMost = TimeSpan.milliseconds(750)
-    /// So many keys are locked, merged or hinted at a time.
+    /// The maximum number of keys that are locked, merged or hinted in one batch.
     static let pieceMax = 1_024
-    /// Whether this node has known the records of all owners at some time since its start.
+    /// Whether this node has known the member records of all owners at some time since it started.
     var hasMetOwners = false
     var flushedAt: Instant?
-    /// Until then, transactions also use slow owners.
+    /// Until this time, transactions do not leave out slow owners.
     var includesSlowOwnersUntil = Instant.start
-    /// Keys of which a holder had another record than the one that was read.
+    /// Keys for which a holder's record differed from the one that was read.
     var differingKeys: Set<ObjectName> = []
-    /// Those that this node coordinates, by their number, and by the executor's name until it releases them.
+    /// The transactions that this node coordinates, by number. `requests` indexes them by request ID until the executor
+    /// releases them.
     var coordinated: [UInt64: Coordination] = [:]
     var requests: [RequestID: Coordination] = [:]
     /// Requests that wait until the cluster has formed.
     var early: [(request: TransactionRequest, target: ReplyTarget, deadline: Instant)] = []
-    /// Those that this node holds locks for, or helps to decide.
+    /// The transactions for which this node has granted locks, or that it helps to decide.
     var parts: [TransactionID: Participation] = [:]
-    /// The keys with a prepared record, and the bytes of these records.
+    /// The keys that have a prepared record. `preparedBytes` is the total size of these records.
     var prepared: [ObjectName: (part: Participation, record: ByteBuffer)] = [:]
     var preparedBytes = 0
     var recent: RecentWrites
     var probes: [UInt64: Probe] = [:]
     var gates: [Gate] = []
-    /// How many plain writes wait, and whether those that have waited are being begun.
+    /// The number of plain writes that wait for transactions. `isResuming` is true while one of them is being resumed.
     var writesWaiting = 0
     var isResuming = false
-    /// Who waits for which request to the disk.
+    /// For the tag of each disk request, the transactions that wait for it.
     var awaited: [UInt64: [Participation]] = [:]
-    /// The tags of those that may still store or send a record.
+    /// The tags of the transactions that may still store or send a record.
     var underWay: Set<UInt64> = []
 
-    /// Whether one of the next three has something for the end of the step.
+    /// Whether `inbox`, `granted` or `log` has work for the end of the step.
     var hasWork = false
-    /// What this node says to itself.
+    /// Messages that this node has sent to itself.
     var inbox: [Letter] = []
-    /// Those that were granted a lock for which they stood in line.
+    /// The transactions that were granted a lock for which they were queued.
     var granted: [Participation] = []
     var log = TransactionLog()
 
@@ -66,35 +67,35 @@ struct TransactionState {
         self.recent = RecentWrites(since: now)
     }
 
-    /// Operations of clients.
+    /// The number of client operations in flight.
     var count: Int {
         self.coordinated.count + self.probes.count + self.early.count + self.gates.count + self.writesWaiting
     }
 
-    /// A number that no other tag of this node is.
+    /// Returns a tag that is unique on this node.
     mutating func nextTag() -> UInt64 {
         self.number &+= 1
         return OperationKind.transaction.rawValue << 60 | self.number & (1 << 60 - 1)
     }
 }
 
-/// The next write of records of transactions, and what follows once it is durable.
+/// The next batch of transaction records to write, and the actions that follow once it is durable.
 struct TransactionLog {
-    /// How long a write for which no client waits is put off. It is well below `Attempt.delay`, so that no recovery begins.
+    /// The delay of a write for which no client waits. It is well below `Attempt.delay`, so that no recovery begins.
     static let cleanupDelay = TimeSpan.milliseconds(200)
 
     var changes: [(key: ByteBuffer, value: ByteBuffer?)] = []
     var letters: [TransactionState.Letter] = []
-    /// Tags that are no longer under way then.
+    /// The tags to remove from `underWay` once the batch is durable.
     var ended: [UInt64] = []
-    /// Whether a client waits for it. Otherwise it goes with the next write, or is written at `dueAt`.
+    /// Whether a client waits for the batch. Otherwise it is combined with the next write, or is written at `dueAt`.
     var isUrgent = false
     var dueAt: Instant?
 
     var isEmpty: Bool { self.changes.isEmpty && self.letters.isEmpty && self.ended.isEmpty }
 }
 
-/// What the disk was asked about transactions.
+/// The disk requests of transactions.
 enum TransactionWork {
     case log(TransactionLog)
     /// Reading the end of the journal that a record appends to.
@@ -108,66 +109,67 @@ enum TransactionWork {
 /// One transaction at a node that holds locks for it, decides it or proposes its outcome.
 final class Participation {
     enum Phase {
-        /// Its locks may end at any moment.
+        /// Taking or holding unprepared locks, which may end at any moment.
         case locking
-        /// It looks whether its tails fit.
+        /// Checking that the transaction's journal tails fit onto the stored records.
         case checking
-        /// Only the outcome ends its locks.
+        /// Prepared. Only the outcome releases the locks.
         case prepared
         case merging
-        /// It has no locks, and takes none.
+        /// The transaction has no locks here, and takes none.
         case unlocked
     }
 
     let id: TransactionID
-    /// The number of its locks, which is never given again.
+    /// The grant number of the transaction's locks, which is never reused.
     let grant: UInt64
     var phase: Phase
-    /// When it began or was prepared, and when its coordinator was last heard.
+    /// When the transaction began or was prepared here. `heardAt` is the time of the coordinator's last message.
     var since: Instant
     var heardAt: Instant
 
-    /// The keys that are locked, and those that are still to be.
+    /// The keys that are locked. `wanted` has those that remain to be locked.
     var names: [ObjectName] = []
     var wanted: ArraySlice<ObjectName> = []
-    /// Whether it may stand in line for the first wanted key, and whether it does.
+    /// Whether the transaction may queue for the first wanted key. `isInLine` tells whether it is queued.
     var mayWait = false
     var isInLine = false
-    /// The coordinator's latest question, and the answer once there is one.
+    /// The number of the coordinator's latest lock request. `answer` is the reply, once there is one.
     var round: UInt32 = 0
     var answer: TransactionMessage?
 
-    /// The request that it is working on, and the reads of that request which the disk has not been asked for.
+    /// The vote request being processed. `uncompared` has its reads that have not been sent to the disk yet.
     var voteRequest: VoteRequest?
     var uncompared: ArraySlice<VoteRequest.Read> = []
-    /// The promises to other requests for the compared keys that it does not write.
+    /// Earlier promises to other requests, for the keys that the transaction compares but does not write.
     var earlierPromises: [ObjectName: WriteBallot] = [:]
 
     var records: [NamedRecord] = []
-    /// Records that are still to be checked or merged, and how many requests to the disk it waits for.
+    /// The records that remain to be checked or merged. `pending` counts the outstanding disk requests.
     var rest: ArraySlice<NamedRecord> = []
     var pending = 0
-    /// What waits for its keys.
+    /// The writes and disk requests that wait for the transaction's keys.
     var writes: [WaitingWrite] = []
     var diskRequests: [StorageRequest] = []
-    /// Whether too few deciders answer, so that plain reads and writes wait no longer.
+    /// Whether plain reads and writes bypass the transaction, because too few deciders respond.
     var isBypassed = false
 
     var parties: Parties?
     var promised = Ballot.zero
     var accepted: Proposal?
     var outcome: TransactionOutcome?
-    /// Whether the disk has a record of these three.
+    /// Whether the disk has a decision record, which stores `promised`, `accepted` and `outcome`.
     var hasDecision = false
 
-    /// This node's own attempt to decide, the highest round that it has heard of, and when it tries next.
+    /// This node's attempt to decide the outcome. `highestRound` is the highest round seen, and `recoverAt` is the time
+    /// of the next attempt.
     var attempt: Attempt?
     var highestRound: UInt32 = 0
     var attempts = 0
     var recoverAt: Instant
     /// The holders that have the outcome on disk.
     var done: [NodeID] = []
-    /// Who has told the outcome, and waits to hear the same of this node.
+    /// The nodes that have sent the outcome and wait for this node's `done`.
     var askers: [NodeID] = []
 
     init(_ id: TransactionID, grant: UInt64, _ phase: Phase, at now: Instant) {
@@ -175,11 +177,12 @@ final class Participation {
         self.recoverAt = now.advanced(by: Attempt.delay)
     }
 
-    /// Its place in the line of a key.
+    /// The transaction's entry in a key's lock queue.
     var lock: LockGrantTable.LockGrant {
         LockGrantTable.LockGrant(holder: self.id.coordinator, tag: self.id.number, until: .distantFuture, part: self)
     }
 
-    /// Whether its locks stay although its coordinator has left it long ago. Other owners may be free.
+    /// Whether the transaction is past its locking phase and its coordinator has long been silent. The same keys may be
+    /// unlocked at other owners.
     func isOverdue(at now: Instant) -> Bool { self.phase != .locking && now.since(self.heardAt) >= QuietPeers.most }
 }

@@ -6,12 +6,13 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Transactions within the node: when they are atomic, and how requests, messages, time and the disk reach them.
+/// The entry points of transactions: requests, messages, timers and disk replies.
 extension Node {
     /// How long a request waits for a cluster that is being founded.
     private static let earlyMost = TimeSpan.seconds(9)
 
-    /// Whether a transaction on these keys is atomic or refused. If not, its keys have to be written one by one.
+    /// Whether a transaction on these keys either commits atomically or is refused. If not, the caller must write the
+    /// keys one by one.
     package mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
         guard self.expectsToAdopt(.transactions) else { return false }
         if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
@@ -21,7 +22,7 @@ extension Node {
             let owners = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
             let alive = owners.reachablePlaces { self.membership.isAlive($0) }
             if owners.suffices(alive, overlap: 0) { continue }
-            // Where one key is certain to fail, the others must not be written without it.
+            // If one key is certain to fail, the others must not be written without it.
             let nodesNeeded = min(self.standardWrites(of: name.bucket).most, self.neededToList(name.bucket))
             guard self.allowsFallbacks(in: name.bucket), !alive.isEmpty, self.peers.reachable.count >= nodesNeeded
             else { return true }
@@ -34,17 +35,17 @@ extension Node {
     /// prepares. A new node that fails early therefore disables nothing.
     private var allowsTransactions: Bool { self.transactions.hasMetOwners && self.hasAdopted(.transactions) }
 
-    /// Transactions wait until this node has once known the records of all owners.
+    /// Updates `hasMetOwners`. Transactions wait until this node has known the member records of all owners.
     mutating func noteMetOwners() {
         if !self.transactions.hasMetOwners { self.transactions.hasMetOwners = self.knowsAllOwners }
     }
 
-    /// When this node last took part in fixing the moment of a flush.
+    /// When this node last took part in choosing the cutoff time of a flush.
     package var lastFlush: Instant? { self.transactions.flushedAt }
 
     // MARK: - Inputs
 
-    /// The executor asks.
+    /// Handles a request from the executor.
     mutating func onTransactionRequest(_ request: TransactionRequest, _ target: ReplyTarget, deadline: Instant? = nil) {
         switch request {
         case .begin(let id, let names, let defersValidation):
@@ -89,7 +90,7 @@ extension Node {
         return coordination
     }
 
-    /// A node says something, which may be this one.
+    /// Handles a transaction message from another node or from this one.
     mutating func onTransaction(from node: NodeID, _ id: TransactionID, _ message: TransactionMessage) {
         let coordination = id.coordinator == self.me ? self.transactions.coordinated[id.number] : nil
         let part = self.transactions.parts[id]
@@ -122,7 +123,7 @@ extension Node {
             self.onRecover(part ?? self.participate(in: id, .unlocked), from: node, parties, ballot)
         case .promised(let ballot, let accepted): if let part { self.onPromised(part, from: node, ballot, accepted) }
         case .accept(let parties, let proposal):
-            // Without the entry this node may have forgotten an abort.
+            // Ballot 0 needs the prepared entry or the outcome. Without them, this node may have forgotten an abort.
             guard proposal.ballot > .zero || part?.phase == .prepared || part?.outcome != nil else { return }
             self.onAccept(part ?? self.participate(in: id, .unlocked), from: node, parties, proposal)
         case .accepted(let ballot):
@@ -141,7 +142,7 @@ extension Node {
         }
     }
 
-    /// Time passes.
+    /// Runs the timers of transactions: retries, timeouts, recovery and delayed log writes.
     mutating func continueTransactions(random: inout SeededRandom) {
         self.noteMetOwners()
         guard self.transactions.count > 0 || !self.transactions.parts.isEmpty else { return self.writeLogIfDue() }
@@ -164,7 +165,7 @@ extension Node {
         self.writeLogIfDue()
     }
 
-    /// `node` can no longer be reached.
+    /// Updates the transactions that involve `node`, which has become unreachable.
     mutating func failTransactions(at node: NodeID) {
         for coordination in self.transactions.coordinated.values.sorted(by: { $0.id < $1.id }) {
             self.passBy(node, in: coordination)
@@ -194,7 +195,7 @@ extension Node {
         self.transactions.hasWork = true
     }
 
-    /// Says something once the disk has all that was logged until now.
+    /// Sends a message once everything logged so far is durable.
     mutating func tellWhenDurable(_ node: NodeID, _ id: TransactionID, _ message: TransactionMessage) {
         self.transactions.log.letters.append((node, id, message))
         if message != .done { (self.transactions.log.isUrgent, self.transactions.hasWork) = (true, true) }
@@ -209,7 +210,7 @@ extension Node {
         self.transactions.log.changes.append((kind.key(of: id), nil))
     }
 
-    /// Cleanup waits for the next transaction, whose sync it can share.
+    /// Writes the log if its delay has passed. Cleanup is delayed so that it can share the next transaction's sync.
     private mutating func writeLogIfDue() {
         guard !self.transactions.log.isEmpty else { return }
         guard self.hasAdopted(.fastCommits), !self.draining else { return self.writeLog() }
@@ -226,7 +227,7 @@ extension Node {
         self.store(.transactions(tag, log.changes))
     }
 
-    /// The disk has answered.
+    /// Handles the disk's reply to a request of a transaction.
     mutating func onTransactionWork(_ work: TransactionWork, _ outcome: StorageOutcome) {
         switch work {
         case .log(let log):
@@ -243,7 +244,7 @@ extension Node {
         }
     }
 
-    /// Takes up what an earlier life has left on the disk.
+    /// Restores the transactions that an earlier incarnation left on disk.
     mutating func recoverTransactions(_ records: [(id: TransactionID, record: TransactionRecord)]) {
         for (id, record) in records {
             let part =
@@ -261,7 +262,7 @@ extension Node {
         }
     }
 
-    /// What `gyre status` is told.
+    /// The counters for `gyre status`.
     var transactionFigures: [StatusReport.Counter] {
         let open = self.transactions.parts.values.filter { $0.phase == .prepared }.sorted {
             ($0.since, $0.id) < ($1.since, $1.id)
@@ -284,7 +285,7 @@ extension Node {
         return figures
     }
 
-    /// Whether `node` is connected, and has not let anybody wait in silence.
+    /// Whether `node` is reachable and has not been silent for `silenceMost`.
     func answers(_ node: NodeID) -> Bool {
         self.isReachable(node)
             && self.peers.quiet.silence(of: node, at: self.now.instant) < TransactionState.silenceMost
@@ -292,6 +293,6 @@ extension Node {
 }
 
 extension ClientResponse {
-    /// The success of a `TransactionRequest`.
+    /// The response to a successful `TransactionRequest`.
     static var transacted: ClientResponse { .stored(context: VersionVector(), acks: 0, needed: 0) }
 }

@@ -16,7 +16,7 @@ extension Node {
         case .prepared, .merging:
             self.tellVote(of: part, withAcceptance: request.preparation?.completesQuorum ?? false)
         case .unlocked:
-            // The coordinator may abort on `declined`, so a holder that may have accepted the commit must not say it.
+            // The coordinator may abort on `declined`, so a holder that may have accepted the commit must not send it.
             if let outcome = part.outcome {
                 self.tell(id.coordinator, id, .outcome(outcome))
             } else if part.accepted == nil {
@@ -25,7 +25,7 @@ extension Node {
         }
     }
 
-    /// Tells the coordinator that the entry is on disk, as soon as it is.
+    /// Sends the vote to the coordinator as soon as the entry is on disk.
     mutating func tellVote(of part: Participation, withAcceptance: Bool) {
         let vote: TransactionMessage = withAcceptance && part.accepted == .first ? .accepted(.zero) : .yes
         self.tellWhenDurable(part.id.coordinator, part.id, vote)

@@ -11,7 +11,7 @@ struct WaitingWrite {
     let deadline: Instant
 }
 
-/// A question about many keys, which waits for the transactions that were here when it came.
+/// A query over many keys that waits for the transactions that were open when it arrived.
 struct Gate {
     enum Question {
         case list(ListQuestion, NodeID, tag: UInt64)
@@ -21,16 +21,16 @@ struct Gate {
 
     let question: Question
     let parts: [Participation]
-    /// What else it waits for, if it comes from a node that is filling the partition.
+    /// The other operations to wait for, if the query comes from a node that is filling the partition.
     var filling: FillingGate?
     let deadline: Instant
 }
 
-/// What waits at an owner for transactions: plain reads and writes, listings, and comparisons.
+/// The requests that wait for transactions at an owner: plain reads and writes, listings and comparisons.
 extension Node {
     // MARK: - Writes
 
-    /// Lets a write wait that this node would coordinate; false where it may begin.
+    /// Delays or forwards a write whose key a transaction has locked. Returns false if this node may coordinate it now.
     mutating func waitsForTransaction(_ write: WriteRequest, _ admission: Admission) -> Bool {
         guard let part = self.locks.grants.holder(of: write.name),
             !self.transactions.isResuming || part.phase != .locking
@@ -40,7 +40,8 @@ extension Node {
             self.transactions.writesWaiting += 1
             return true
         }
-        // A later dot of its author would claim the prepared one, and a tail needs the record beneath it.
+        // Forward the write if a later local dot would cover the prepared one, or if a prepared tail needs the current
+        // record.
         guard let record = self.transactions.prepared[write.name]?.record,
             let siblings = try? Siblings(encoded: record),
             siblings.hasTail || siblings.versions.first?.dot.node == self.dots.author
@@ -51,7 +52,7 @@ extension Node {
         return true
     }
 
-    /// Begins the writes that need not wait any longer, before the next transaction in line reads their keys.
+    /// Resumes the writes that no longer need to wait, before the next queued transaction reads their keys.
     mutating func resumeWrites(of part: Participation) {
         let writes = part.writes
         part.writes = []
@@ -75,7 +76,8 @@ extension Node {
 
     // MARK: - The disk
 
-    /// Holds back a read of a prepared key, and a change of the record beneath a prepared tail; false for any other request.
+    /// Delays a read of a prepared key, or a change to the record that a prepared tail extends. Returns false for any
+    /// other request.
     mutating func waitsForTransaction(_ request: StorageRequest) -> Bool {
         switch request {
         case .read(_, let name, _):
@@ -114,7 +116,7 @@ extension Node {
         }
     }
 
-    /// Ends waits that are past their deadline, and all waits for a transaction whose deciders are away.
+    /// Ends the waits that are past their deadline, and all waits for a transaction whose deciders are unavailable.
     mutating func expireWaiting(for part: Participation) {
         if part.phase == .prepared, part.isOverdue(at: self.now.instant),
             let voters = part.parties.map({ self.voters(of: $0) })
@@ -134,8 +136,9 @@ extension Node {
 
     // MARK: - Ranges
 
-    /// Answers a question about these tokens when the transactions are over that have prepared one of them. A node that compares may be filling its
-    /// disk, so it waits for mere locks too.
+    /// Answers a query about these tokens after the transactions that have prepared keys in the range have ended.
+    ///
+    /// A comparison from another node also waits for unprepared locks, because that node may be filling its disk.
     mutating func answerAfterTransactions(_ question: Gate.Question, about tokens: ClosedRange<Token>) {
         let isStrict = if case .exchange(_, _, .node) = question { true } else { false }
         let parts = self.transactions.parts.values.filter { part in
@@ -163,7 +166,7 @@ extension Node {
         for var gate in gates {
             if var filling = gate.filling { gate.filling = self.isOpen(&filling) ? nil : filling }
             let isOpen = gate.filling == nil && gate.parts.allSatisfy { $0.phase == .unlocked }
-            // One that merges is committed, and about to end.
+            // Wait for a merging transaction even after the deadline, because it is committed and about to end.
             if isOpen || self.now.instant >= gate.deadline && !gate.parts.contains(where: { $0.phase == .merging }) {
                 self.answer(gate.question, isLate: !isOpen)
             } else {
