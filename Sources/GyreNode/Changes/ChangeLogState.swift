@@ -4,14 +4,13 @@ package import GyreStorage
 
 /// One member's part of a request to the change feed.
 package struct FeedQuestion {
-    /// The node that the reader asked, and the tag of the request there.
+    /// The node that received the reader's request. `tag` identifies the request on that node.
     package let asker: NodeID
     package let tag: UInt64
     let request: FeedRequest
-    /// Whether the log had its last entry before it was read.
+    /// Whether the log was already final when it was read, because the node is leaving.
     var isFinal = false
 
-    /// A question that has just arrived.
     package init(asker: NodeID, tag: UInt64, request: FeedRequest) {
         self.asker = asker
         self.tag = tag
@@ -19,7 +18,8 @@ package struct FeedQuestion {
     }
 }
 
-/// What a node knows of its change log (docs/internals/regions.md). The storage engine writes the entries; see `ChangeLog`. Pure value.
+/// A node's in-memory state of its change log (docs/internals/regions.md). The storage engine writes the entries; see
+/// `ChangeLog`. Pure value.
 package struct ChangeLogState {
     /// The change that the disk has to make to the log.
     package enum Turn {
@@ -34,7 +34,7 @@ package struct ChangeLogState {
 
     /// The epoch of a log that began before its node's first write.
     static let firstEpoch: UInt64 = 1
-    /// The most questions that wait for the log to be turned on.
+    /// The maximum number of questions that wait for the log to be turned on.
     package static let questionsMax = 256
     /// The size of the smallest trim, and the amount of unneeded log that causes a trim between the periodic ones.
     private static let trimBytes: UInt64 = 2_048
@@ -43,11 +43,11 @@ package struct ChangeLogState {
     package private(set) var extent: LogExtent
     /// The runs of the present epoch.
     package private(set) var runs: LogRuns
-    /// Whether the current run is still the one of an earlier start of the node.
+    /// Whether the current run still belongs to an earlier start of the node.
     private var needsRun: Bool
     /// Counts the completed writes that may have added entries.
     package private(set) var updates: UInt64 = 0
-    /// When the node, which is leaving, made its last entry.
+    /// When the log became final because the node is leaving; nil before that.
     package private(set) var finalAt: Instant?
     /// Whether the log may lack the last writes before a restart, so that it needs a new epoch.
     private var isBroken: Bool
@@ -78,7 +78,7 @@ package struct ChangeLogState {
     /// Whether every write is being logged under the present epoch.
     package var isOn: Bool { self.extent.epoch != 0 && !self.isBroken && !self.isTurning }
 
-    /// Whether the log runs, has entries or has readers.
+    /// Whether the log is on, has entries or has readers.
     package var isInUse: Bool {
         self.extent.epoch != 0 || self.extent.start < self.extent.end || self.watchedUntil != nil
     }
@@ -91,7 +91,7 @@ package struct ChangeLogState {
     /// A write that may have added an entry is complete.
     package mutating func noteUpdate() { self.updates &+= 1 }
 
-    /// Takes in the extent from a reply of the disk. Replies can arrive out of order, so the extent only moves forward.
+    /// Updates the extent from a disk reply. Replies can arrive out of order, so the extent only moves forward.
     package mutating func note(_ extent: LogExtent) {
         self.extent.start = max(self.extent.start, extent.start)
         self.extent.end = max(self.extent.end, extent.end)
@@ -114,20 +114,20 @@ package struct ChangeLogState {
         return isNew
     }
 
-    /// The time for readers has run out, and the disk has recorded that.
+    /// Stops keeping the log for readers, after that period has expired and the disk has recorded this.
     package mutating func endWatch() { self.watchedUntil = nil }
 
-    /// The position from which a reader continues; nil if the log lacks changes that the reader needs, or if the reader
+    /// The position from which a reader continues. Nil if the log lacks changes that the reader needs, or if the reader
     /// has seen changes that are not in this history.
     ///
     /// The first of `places` is the reader's position. A further one marks the end of a page that it has read in part.
     package func resumePosition(of places: [FeedPlace]) -> UInt64? {
-        // A member that the reader has not met may be new, and then its log has all that it wrote.
+        // The reader has no position here, so this member may be new. A log in its first epoch has all its writes.
         guard let first = places.first else { return self.extent.epoch == Self.firstEpoch ? 0 : nil }
         return places.allSatisfy(self.runs.contains) ? first.position : nil
     }
 
-    /// A reader is told `position` in a page of `epoch`. Returns the ID of the run for its token.
+    /// Records that a reader receives `position` in a page of `epoch`. Returns the run ID for its feed token.
     package mutating func issue(_ position: UInt64, inEpoch epoch: UInt64) -> UInt64 {
         guard epoch == self.runs.epoch else { return epoch }
         self.runs.extend(to: position)

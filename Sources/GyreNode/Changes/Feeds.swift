@@ -6,7 +6,7 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// A reader's request, while the members are asked.
+/// A feed reader's request that waits for the members' answers.
 final class FeedOperation {
     let tag: UInt64
     let target: ReplyTarget
@@ -23,7 +23,8 @@ final class FeedOperation {
     }
 }
 
-/// The change feed: a page of names from the log of each member. Nodes keep nothing of a reader; its cursor has a place in each log.
+/// The change feed, which returns a page of keys from each member's log. Nodes store no state for a reader. Its cursor
+/// has a position in each log.
 extension Node {
     private static let feedsMax = 256
 
@@ -35,7 +36,8 @@ extension Node {
         let banned = Set(self.ringChange.banned)
         let known = Set(members)
         let finished = (request.cursor?.gone ?? gone) &+ UInt64(places.count { $0.isFinal && banned.contains($0.node) })
-        // A member that went with a log that was not read to its end, or a cursor of another cluster.
+        // There is a gap if a member was removed before its log was fully read, or if the cursor is from another
+        // cluster.
         let hasGap = finished < gone || request.cursor != nil && !places.contains { known.contains($0.node) }
         let cursor = FeedCursor(
             places: hasGap ? [] : places.filter { !banned.contains($0.node) }, gone: hasGap ? gone : finished)
@@ -71,7 +73,7 @@ extension Node {
             return self.tell(
                 question.asker, .logRead(tag: question.tag, place, names: question.request.cursor == nil ? [] : nil))
         }
-        // No owner has a fallback's write before its hint is delivered.
+        // Stop at a fallback's write whose hint is undelivered, because no owner has that write yet.
         let entries = page.entries.prefix { entry in
             !entry.names.contains {
                 if case .fallback(let owner) = $0.origin { self.handoff.hasHints(for: owner) } else { false }
@@ -91,7 +93,7 @@ extension Node {
             return
         }
         feed.waiting.removeAll { $0 == place.node }
-        // In a large cluster the others have their turn with the next page.
+        // If the page is full, leave this member's position unchanged, so that the next page has its entries.
         if feed.names.count < 16_384 {
             feed.page.cursor.places.removeAll { $0.node == place.node }
             feed.page.cursor.places.append(place)

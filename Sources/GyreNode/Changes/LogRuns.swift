@@ -12,7 +12,7 @@ package struct LogRuns: Field, Equatable {
         var end: UInt64
     }
 
-    /// The most runs that are remembered. The tokens of older ones are treated as a gap.
+    /// The maximum number of runs that are remembered. Feed tokens of older runs are treated as a gap.
     package static let countMax = 1_024
 
     package let epoch: UInt64

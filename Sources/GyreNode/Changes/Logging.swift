@@ -18,7 +18,7 @@ extension ChangeLogState {
     }
 }
 
-/// The change log runs while a region is linked or the feed is read.
+/// Control of the change log, which is on while a region is linked or the feed has readers.
 extension Node {
     mutating func askLog(_ request: LogRequest, _ work: RegionWork) {
         if case .note = request { self.changeLog.noteWrite() }
@@ -27,12 +27,13 @@ extension Node {
 
     var watchedFor: TimeSpan { self.changeLog.watchedFor(at: self.now.instant) }
 
-    /// The same in 24ths of the whole span, rounded up.
+    /// `watchedFor` in 24ths of `watchSpan`, rounded up.
     var watchedParts: UInt64 {
         UInt64((self.watchedFor.seconds / self.options.regions.watchSpan.seconds * 24).rounded(.up))
     }
 
-    /// Only what is far longer counts, or members would keep the log on by telling each other.
+    /// Adopts another member's remaining time for feed readers, but only if it is much longer than the local one.
+    /// Otherwise members would keep the log on forever by echoing each other.
     mutating func noteWatched(elsewhereFor milliseconds: UInt64) {
         let whole = self.options.regions.watchSpan
         let span = TimeSpan.milliseconds(min(Int64(clamping: milliseconds), whole.wholeMilliseconds))
@@ -62,7 +63,8 @@ extension Node {
         }
     }
 
-    /// An ID for an epoch or a run. It depends on the time at which the node started, so a copy chooses another.
+    /// A new ID for an epoch or a run. It depends on the node's start time, so a copy of the node chooses a different
+    /// ID.
     private func newLogID() -> UInt64 { self.regions.nextTag() & 0xFFFF_FFFF | 1 << 32 }
 
     mutating func onLogTurned(_ extent: LogExtent) {
@@ -87,7 +89,7 @@ extension Node {
         return document.notes.map(\.position).min() ?? self.changeLog.extent.end
     }
 
-    /// Whether readers have had the time to come to the end of the log of this node, which leaves.
+    /// Whether feed readers have had time to reach the end of this leaving node's log.
     var hasServedReaders: Bool {
         self.watchedFor == .zero || self.changeLog.finalAt.map { self.now.instant.since($0) > .seconds(5) } ?? false
     }
@@ -99,7 +101,8 @@ extension Node {
         self.askLog(.note([LoggedName(name, .own)], at: self.now.wall), .noted)
     }
 
-    /// Logs the records of a transaction that are merged here, before its entry goes. Where the author can be told, it alone does.
+    /// Logs a transaction's records that are merged here, before its entry is removed. If a record's author is known
+    /// and reachable, only the author logs it.
     mutating func logChanges(of part: Participation) {
         self.changeLog.noteWrite()
         guard self.changeLog.isInUse || self.isLinked else { return }

@@ -4,17 +4,17 @@ package import GyreMessages
 import GyreStorage
 package import NIOCore
 
-/// Somebody waits until all regions have each other's writes.
+/// A request that waits until all regions have each other's writes.
 final class Barrier {
     let target: ReplyTarget
     let deadline: Instant
-    /// The buckets whose home it moves or confirms.
+    /// The buckets whose home region this barrier moves or confirms.
     let homes: [BucketRecord]
     var tag: UInt64 = 0
     var view: UInt64 = 0
     var askAt = Instant.start
     var waiting: [NodeID] = []
-    /// The second flush brings what was written by those who had not seen the result of the first.
+    /// The second flush delivers the writes of nodes that had not yet seen the result of the first.
     var flushesLeft = 2
 
     init(_ target: ReplyTarget, homes: [BucketRecord], until deadline: Instant) {
@@ -29,10 +29,11 @@ final class Flush {
     let asker: NodeID
     let tag: UInt64
     var askedAt: Instant
-    /// The writes under way; nil when the log was asked for its end behind them.
+    /// The writes in flight that the flush waits for; nil once they have ended and the log's end position has been
+    /// requested.
     var tags: [UInt64]?
     var end: UInt64?
-    /// Whether the other owners have received what this node had to pass on to them when those writes had ended.
+    /// Whether the other owners have received the copies that this node owed them when those writes ended.
     var hasDeliveredCopies = false
 
     init(_ tag: UInt64, for asker: NodeID, tags: [UInt64], at now: Instant) {
@@ -43,7 +44,8 @@ final class Flush {
     }
 }
 
-/// Barriers, and the homes of buckets, which move by them. Under load the lag is never zero, but a barrier is passed.
+/// Barriers, and the moves of home regions, which use them. Under load the replication lag never reaches zero, but a
+/// barrier still completes.
 extension Node {
     mutating func beginBarrier(_ target: ReplyTarget, homes: [BucketRecord] = [], until deadline: Instant) {
         if self.regions.staged.records.isEmpty { return self.answer(target, .inquired(ByteBuffer())) }
@@ -65,7 +67,8 @@ extension Node {
         }
         for flush in state.flushes { self.continueFlush(flush) }
         for barrier in state.barriers {
-            // Whoever has come or gone meanwhile makes others compare.
+            // Restart if the members have changed or a write may be missing from the logs. Either needs new
+            // comparisons.
             let view = self.collectionView ^ state.losses
             if barrier.view != view {
                 barrier.view = view
@@ -136,7 +139,7 @@ extension Node {
         if isOver || self.now.instant.since(flush.askedAt) > .seconds(5) { state.flushes.removeAll { $0 === flush } }
     }
 
-    /// Whether another owner has missed a write that this node has yet to make up for.
+    /// Whether another owner has missed a write that this node has yet to deliver.
     private var hasUndeliveredCopies: Bool {
         self.handoff.hasUndeliveredWrites
     }
@@ -150,6 +153,8 @@ extension Node {
         if !homes.isEmpty { self.beginBarrier(.nobody, homes: homes, until: .distantFuture) }
     }
 
+    /// Runs a barrier for the buckets whose home is this region, unless all are already confirmed.
+    ///
     /// A first or forced home takes effect at once, while other regions may still be writing. Only a barrier shows that
     /// they have stopped, and that this region may seal their list elements.
     private mutating func confirmHomes() {
@@ -162,10 +167,10 @@ extension Node {
         self.beginBarrier(.nobody, homes: homes, until: self.now.instant.advanced(by: .seconds(60)))
     }
 
-    /// Why that bucket cannot be written here, if so.
+    /// Why a bucket cannot be written in this region; nil if it can.
     package mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
         guard let home = self.buckets.table.properties(of: bucket)?.home else { return nil }
-        // A removed region refuses even as the home, because the remaining regions may have given the bucket another one.
+        // A removed region refuses writes even as the home, because the other regions may have chosen a new home.
         if !home.isMoving, home.region == self.regions.name, !self.regions.isRemoved {
             return self.isAwaitingLinks ? .notMember : nil
         }
@@ -177,7 +182,7 @@ extension Node {
             isRemoved ? BucketHome(home.region, isRemoved: true) : home, bucket: String(decoding: name, as: UTF8.self))
     }
 
-    /// The home that a bucket gets for the one that an operator wants.
+    /// The home to store for a bucket when an operator requests `wanted`. `known` is the bucket's current home.
     func home(_ wanted: BucketHome, of bucket: BucketName, after known: BucketHome?) throws(Failure) -> BucketHome {
         if let cause = self.regions.removal {
             throw .badRequest(

@@ -4,22 +4,24 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// Reads the local cluster for the check before a first link: first its restore notes, whether it is empty and whether it
-/// has a large collection, then pages of its keys on request.
+/// Reads the local cluster for the conflict check before a first link.
+///
+/// It first reads the restore notes, and determines whether the cluster is empty or has a large collection. It then
+/// lists pages of keys on request.
 final class ClusterSurvey {
-    /// A part of the listing of all buckets.
+    /// One page of the listing of all buckets.
     struct KeyPage {
         let names: [ObjectName]
         let next: ListPosition?
     }
 
-    /// What the survey asks its node.
+    /// A request that the survey needs its node to perform.
     enum Work {
         case list(ListRequest)
         case read(ObjectName)
     }
 
-    /// The most clusters that the restore notes may name.
+    /// The maximum number of clusters that the restore notes may name.
     private static let sourcesMax = 1_024
     private static let readsMax = 32
     private static let pageNames: UInt32 = 4_096
@@ -34,7 +36,7 @@ final class ClusterSurvey {
     private(set) var largeCollection: ObjectName?
     /// Whether the cluster was found to have no keys.
     private(set) var isEmpty = false
-    /// Where the search for any key continues, which follows the notes; nil once it has ended.
+    /// The cursor of the search for any key, which runs after the restore notes are read; nil once it has ended.
     private var firstKeySearch: ListPosition? = .start
     private var awaitsLargeCollection = true
     private var nextNotes: ListPosition? = .start
@@ -45,7 +47,7 @@ final class ClusterSurvey {
 
     init(failure: String?) { self.failure = failure }
 
-    /// Whether everything that precedes the keys has been read, and no large collection was found.
+    /// Whether the survey can list keys: all earlier steps are complete, and no large collection was found.
     var isReady: Bool {
         guard !self.awaitsLargeCollection, self.largeCollection == nil else { return false }
         return self.firstKeySearch == nil
@@ -75,7 +77,7 @@ final class ClusterSurvey {
                 from: position, limit: Self.pageNames))
     }
 
-    /// The request for a page of keys; nil while the notes or an earlier page are not done with.
+    /// The request for a page of keys; nil if the survey is not ready or the previous page has not been taken.
     func beginKeys(from position: ListPosition) -> Work? {
         guard self.isReady, !self.isListingKeys else { return nil }
         self.isListingKeys = true
@@ -90,7 +92,7 @@ final class ClusterSurvey {
         return page
     }
 
-    /// Takes the answer to any `Work`.
+    /// Handles the response to a `Work` request.
     func onResponse(_ response: ClientResponse) {
         precondition(self.requestsInFlight > 0, "a survey got an answer without a request")
         self.requestsInFlight -= 1
@@ -112,7 +114,7 @@ final class ClusterSurvey {
             self.nextNotes = page.next
             return
         }
-        // Pages of notes may have siblings, and scripts with the same hash are equal.
+        // These keys cannot conflict: pages of notes may have siblings, and scripts with the same hash are equal.
         let keys = names.filter { !RestoreNote.isPage($0) && $0.bucket != ScriptKeys.bucket }
         if self.isListingKeys {
             self.keys = KeyPage(names: keys, next: page.next)
@@ -138,7 +140,8 @@ final class ClusterSurvey {
 }
 
 extension Node {
-    /// Begins a survey of this cluster. A node that is down may be the only one that has a key, a user or a bucket property.
+    /// Begins a survey of this cluster. It fails if a node is down, because that node may have the only copy of a key,
+    /// a user or a bucket property.
     mutating func beginSurvey(over connection: RemoteConnection) {
         let missing = self.membership.members.first { $0.state != .removed && !self.isReachable($0.node) }
         connection.survey = ClusterSurvey(failure: missing.map { "node \($0.name) is down" })
@@ -160,7 +163,7 @@ extension Node {
         }
     }
 
-    /// What this cluster holds now, with the restore notes that `survey` has read.
+    /// This cluster's current inventory, including the restore notes that `survey` has read.
     func inventory(_ survey: ClusterSurvey) -> LinkInventory {
         var inventory = LinkInventory()
         let removed = self.regions.staged.records.flatMap(\.banned) + self.ringChange.banned

@@ -11,37 +11,37 @@ struct RegionComparison {
         let epoch: UInt64
         let began: WallTime
         let ticket = Ticket()
-        /// Whether a record was given up during the pass, which then proves nothing.
+        /// Whether a record could not be sent during the pass. The pass then does not count.
         var isIncomplete = false
     }
 
-    /// Each question costs a round trip.
+    /// The maximum number of concurrent exchanges. It is high because each question costs a round trip between regions.
     static let activeMax = 32
 
     /// The last `Node.comparisonEpoch` that was seen, and when it changed.
     var epoch: UInt64 = 0
     var epochChangedAt = Instant.start
-    /// While a comparison is due: the time of the oldest change that only it may find, in milliseconds.
+    /// The time, in milliseconds, of the oldest change that only a comparison may find; nil if no comparison is due.
     var since: UInt64?
-    /// The pass under way.
+    /// The pass in progress.
     var pass: Pass?
-    /// Its partitions that are not begun, the next one last.
+    /// The partitions that the pass has not begun. The next one is at the end of the array.
     var rest: [Int] = []
     var active = 0
     var retryAt = Instant.start
-    /// How many listings may still begin in this tick: clients' reads wait behind them.
+    /// The number of listings that may still begin in this tick. They are limited because they delay clients' reads.
     var listingsLeft = 0
-    /// The rounds that nobody asks for.
+    /// When the periodic rounds continue, and with which partition.
     var roundAt = Instant.start
     var roundPartition = 0
-    /// When a record was first given up, or when the last incomplete pass ended; nil after a complete pass.
+    /// When a record was first abandoned, or when the last incomplete pass ended; nil after a complete pass.
     var gaveUpAt: Instant?
     /// The number of incomplete passes in a row.
     var incompletePasses = 0
 
     /// Whether a pass may begin. While records keep failing, the pause doubles from 5 s to a minute unless a barrier waits.
     func mayBeginPass(at now: Instant, isAwaited: Bool) -> Bool {
-        // One cause is noticed by several members.
+        // Let the epoch settle, because several members may report the same cause.
         guard now.since(self.epochChangedAt) > .milliseconds(1_200) else { return false }
         guard let gaveUpAt = self.gaveUpAt else { return true }
         let seconds: Int64 = isAwaited ? 5 : min(60, 5 << Int64(min(self.incompletePasses, 4)))
@@ -49,32 +49,34 @@ struct RegionComparison {
     }
 }
 
-/// Finding what no log has. A node only sends what differs, as it sends the names of its log; the other region does the same.
+/// Comparisons between regions, which find the writes that no change log delivers. A node only pushes the records that
+/// differ, in the same way as those from its log. The other region does the same.
 extension Node {
     /// Changes whenever another region may lack a write that no log will send.
     var comparisonEpoch: UInt64 {
-        // A third region that is removed, or has lost a node, may have sent a write here and not there.
+        // A third region that was removed or lost a node may have sent a write to only some regions.
         let lost = self.regions.table.records.reduce(0) { $0 + $1.banned.count + ($1.isRemoved ? 1 : 0) }
         let gone = UInt64(self.ringChange.banned.count + lost)
         return StableHash.xxh3(self.ring.hash, self.regions.losses, seed: gone << 32 &+ self.ringChange.state.version)
     }
 
-    /// Lets all members compare.
+    /// Makes all members compare with the other regions, because a write may be missing from the logs.
     mutating func noteLoss() {
         guard self.isLinked else { return }
         self.regions.losses = max(self.regions.losses &+ 1, self.now.wall.milliseconds)
     }
 
-    /// Gives up a shipment. Barriers, removals and the lag treat the link as behind until a later pass is complete.
+    /// Abandons a shipment. Barriers, removals and the lag treat the link as behind until a later pass is complete.
     ///
-    /// The note that a comparison is due reaches the disk in the same write as the log position that passes the shipment.
+    /// The note that a comparison is due reaches the disk in the same write as the log position that passes the
+    /// shipment.
     mutating func leaveToComparison(_ shipment: Shipment, for remote: RemoteRegion) {
         let changedAt = (shipment.ticket.page?.time ?? self.now.wall).milliseconds
         remote.comparison.since = min(remote.comparison.since ?? changedAt, changedAt)
         remote.comparison.pass?.isIncomplete = true
         remote.note.compared = 0
         remote.outbox.finish(shipment)
-        // This node compares only the partitions that it owns.
+        // This node compares only the partitions that it owns, so other members may have to compare.
         if shipment.holder != nil || self.rank(in: self.ring.partition(of: shipment.name.token).index) == nil {
             self.noteLoss()
         }
@@ -107,7 +109,7 @@ extension Node {
         if isDue, remote.comparison.since == nil {
             remote.comparison.since = remote.note.oldest ?? self.now.wall.milliseconds
         }
-        // What the log has goes first, or it would travel twice.
+        // Send the log's backlog first, or its records would be sent twice.
         guard !remote.connections.isEmpty, remote.ring != nil, self.changeLog.isOn, !self.draining,
             !self.repairs.mustRebuild,
             remote.outbox.hasRoom, remote.outbox.backlogTime == nil, !self.mustYield
@@ -116,7 +118,7 @@ extension Node {
         guard isDue else { return self.continueRound(with: remote) }
         guard remote.comparison.mayBeginPass(at: now, isAwaited: !state.flushes.isEmpty) else { return }
         remote.comparison.pass = RegionComparison.Pass(epoch: epoch, began: self.now.wall)
-        // The first owner comes first, and the others find little left to send.
+        // Start where this node is the first owner. The other owners then find little left to send.
         let ranks = (0..<self.options.partitionCount).compactMap { partition in
             self.rank(in: partition).map { ($0, partition) }
         }
@@ -141,7 +143,7 @@ extension Node {
     }
 
     private mutating func continuePass(with remote: RemoteRegion) {
-        // Records that were given up in other partitions must not wait for owners that are down.
+        // End an incomplete pass early, so that its abandoned records do not wait for owners that are down.
         if remote.comparison.pass?.isIncomplete == true {
             let shape = self.trees.shape
             let canContinue = remote.comparison.rest.contains {
@@ -172,7 +174,10 @@ extension Node {
         if self.rank(in: partition) == 0 { _ = self.compare(partition, with: remote, isDue: false) }
     }
 
-    /// Owners of the same rank compare, so that what W disks have here is looked for on as many there. False where it cannot begin.
+    /// Begins the comparison of a partition. Returns false if it cannot begin now.
+    ///
+    /// Each owner compares with the remote owner of the same rank, so a write that W local disks have is checked on W
+    /// remote disks.
     private mutating func compare(_ partition: Int, with remote: RemoteRegion, isDue: Bool) -> Bool {
         guard let rank = self.rank(in: partition), self.trees.root(of: partition) != 0 else { return true }
         guard
@@ -203,7 +208,8 @@ extension Node {
         if mustRepeat { self.repeatLater(partition, with: remote) }
     }
 
-    /// Another region may only look, and only at what this node speaks for.
+    /// Answers a question from another region's exchange. It may only read hashes and digests, and only of partitions
+    /// that this node owns and is not rebuilding.
     mutating func onRemoteQuestion(
         _ question: ExchangeQuestion, of partition: Int, from node: NodeID, _ tag: UInt64, _ step: UInt32
     ) {

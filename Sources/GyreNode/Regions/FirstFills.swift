@@ -44,7 +44,7 @@ extension Node {
         return nil
     }
 
-    /// Takes in records that came from another region. Each new region among them begins a first fill.
+    /// Merges region records that came from another region. Each new region among them begins a first fill.
     ///
     /// The fills reach the disk in the same write as the links.
     mutating func learnLinks(_ records: [RegionRecord], isEmpty: Bool = false) {

@@ -9,11 +9,11 @@ package final class Arrival {
     let remoteTag: UInt64
     let connection: UInt64
     let records: [NamedRecord]
-    /// By place in the batch, the change that clients are told of when the merge ends.
+    /// For each index in the batch, the change to report to clients when its merge ends.
     var changes: [Int: Change] = [:]
-    /// The places of the records that must not be replayed; nil if the sender allows no replay at all.
+    /// The indexes of the records that must not be replayed; nil if the sender allows no replay at all.
     var exactPlaces: Set<UInt64>?
-    /// The places of the records whose merge may have left siblings that are worth joining.
+    /// The indexes of the records whose merge may have left siblings that are worth joining.
     var placesToJoin: Set<Int> = []
     /// The tails among the unmerged records that depend on writes which this region does not have.
     var gaps: [JournalGap] = []
@@ -51,12 +51,13 @@ package struct Inbox {
     /// The head of a long list. It is merged only after this region has the segments that it names.
     package struct Head {
         package let item: Item
-        /// Not empty if the head has waited in vain.
+        /// The segments that have not arrived. In a head returned by `takeHeads`, this is empty unless the wait timed
+        /// out.
         package fileprivate(set) var missing: [ObjectName]
         fileprivate let deadline: Instant
     }
 
-    /// The most records that are merged at a time.
+    /// The maximum number of concurrent merges.
     package static let mergesMax = 128
     /// Further batches are refused while the unanswered ones occupy this much memory.
     package static let bytesMax = 64 << 20
@@ -68,13 +69,12 @@ package struct Inbox {
     private var bytes = 0
     private var merges = 0
     private var heads: [Head] = []
-    /// Segments that this region has or had.
+    /// Segments that this region is known to have received.
     private var knownSegments: Set<ObjectName> = []
     /// By tag, the segments that are being looked up.
     private var probes: [UInt64: ObjectName] = [:]
     private var nextProbeAt = Instant.start
 
-    /// An empty inbox.
     package init() {}
 
     /// Whether every batch has been answered.
@@ -98,7 +98,8 @@ package struct Inbox {
         self.bytes += arrival.bytes
     }
 
-    /// Removes and returns the next queued record, if another merge may begin. The caller must call `beginMerge` or `hold`.
+    /// Removes and returns the next queued record, if another merge may begin. The caller must call `beginMerge` or
+    /// `delay`.
     package mutating func takeQueued() -> Item? {
         guard self.merges < Self.mergesMax, let arrival = self.queue.first else { return nil }
         let item = Item(arrival: arrival, place: arrival.nextPlace)
@@ -132,8 +133,10 @@ package struct Inbox {
         self.heads.append(Head(item: item, missing: segments, deadline: deadline))
     }
 
-    /// Removes and returns the heads that wait no longer. The caller must call `beginMerge` for each, and then look up
-    /// `missingSegments`. Returns nil if no head waits, or if the next round of lookups is not due.
+    /// Removes and returns the heads whose segments have arrived or whose wait has timed out. Returns nil if no head
+    /// waits, or if the next round of lookups is not due.
+    ///
+    /// The caller must call `beginMerge` for each head, and then look up `missingSegments`.
     package mutating func takeHeads(at now: Instant) -> [Head]? {
         guard !self.heads.isEmpty, self.probes.isEmpty, now >= self.nextProbeAt else { return nil }
         self.nextProbeAt = now.advanced(by: .milliseconds(30))

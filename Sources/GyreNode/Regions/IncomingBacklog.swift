@@ -21,7 +21,7 @@ struct IncomingBacklog {
         self.reports[node] = Report(backlog: backlog, view: view, receivedAt: now)
     }
 
-    /// Forgets the reports of all other nodes.
+    /// Discards the reports of all nodes except `nodes`.
     mutating func keep(only nodes: [NodeID]) { self.reports = self.reports.filter { nodes.contains($0.key) } }
 
     /// The greatest possible age of a change that has not arrived; nil unless all `nodes` have reported.

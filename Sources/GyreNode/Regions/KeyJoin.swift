@@ -1,7 +1,8 @@
 package import GyreBase
 package import GyreMessages
 
-/// Looks for keys that two clusters both hold, by a merge join of their listings. It keeps at most one page of each. Pure value.
+/// Finds keys that exist in both of two clusters, by a merge join of their listings. It keeps at most one page of each
+/// listing. Pure value.
 package struct KeyJoin: Sendable {
     /// One of the two clusters.
     package enum Side: Sendable {
@@ -26,10 +27,9 @@ package struct KeyJoin: Sendable {
 
     private var local = Cursor()
     private var remote = Cursor()
-    /// The common keys of the first two pages that had any.
+    /// The common keys found so far. The join stops at the first pair of pages that has any.
     package private(set) var collisions: [ObjectName] = []
 
-    /// A join that has seen no page.
     package init() {}
 
     /// The next page; nil when the result is known. Ranges in which one side has no keys are skipped on the other side.

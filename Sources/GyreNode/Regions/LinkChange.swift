@@ -1,4 +1,5 @@
-/// A step in linking or removing a region, for the audit log. It has no reason, because reasons can contain keys. Pure value.
+/// A step in linking or removing a region, for the audit log. It omits the reason, because a reason can contain keys.
+/// Pure value.
 package struct LinkChange: Hashable, Sendable {
     /// What has happened.
     package enum Kind: Hashable, Sendable {

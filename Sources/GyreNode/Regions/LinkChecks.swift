@@ -2,7 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 
-/// A `gyre region add` on the node that was asked.
+/// The state of a `gyre region add` on the node that received the command.
 final class Invitation {
     /// How long a check continues after its request has timed out. The command repeats the request within this time.
     static let unattendedMost = TimeSpan.seconds(10)
@@ -31,7 +31,7 @@ final class Invitation {
 /// The invited node answers the first hello with its inventory and with pages of its keys. The inviting node compares them with its own,
 /// and repeats its hello if the link may be made.
 extension Node {
-    /// The most checks that an invited node answers at a time.
+    /// The maximum number of concurrent checks on an invited node.
     private static let surveysMax = 4
 
     mutating func onLinkCheck(_ message: LinkCheckMessage, over connection: RemoteConnection) {

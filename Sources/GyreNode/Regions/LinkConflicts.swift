@@ -31,7 +31,8 @@ struct LinkConflicts {
         !Set(self.local.inventory.restoredFrom).isDisjoint(with: self.remote.inventory.restoredFrom)
     }
 
-    /// Why the link is refused, given the keys that both hold; nil if nothing collides or `--merge` allows it.
+    /// Why the link is refused, given the keys that exist in both clusters; nil if nothing collides or `--merge` allows
+    /// it.
     func objection(toCommonKeys keys: [ObjectName], isMerging: Bool) -> String? {
         if self.haveCommonSource, !keys.isEmpty {
             return

@@ -3,9 +3,9 @@ package import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// The figures of links. Members tell each other theirs, so that each knows those of its whole region.
+/// Statistics of region links. Members exchange their own figures, so that each can report those of the whole region.
 extension Node {
-    /// Sorted by name.
+    /// The figures of each link, sorted by region name.
     package var linkFigures: [LinkFigures] {
         let others = self.peers.reachable.flatMap { self.regions.shares[$0] ?? [] }
         return self.regions.remotes.map { remote in
@@ -80,14 +80,14 @@ extension Node {
         for node in nodes where node != self.me {
             self.send(node, .region(.beat(beat)))
             self.tellFills(to: node)
-            // One that knows no regions says nothing.
+            // A member that knows no regions sends no heartbeat, so send it the table.
             if self.regions.shares[node] == nil { self.tellTable(to: node) }
         }
     }
 }
 
 extension RemoteRegion {
-    /// The time of the oldest change that it has not acknowledged, in milliseconds.
+    /// The time, in milliseconds, of the oldest change that the region has not acknowledged.
     var oldest: UInt64? {
         [self.outbox.oldestOpenTime?.milliseconds, self.outbox.backlogTime?.milliseconds, self.comparison.since]
             .compactMap(\.self).min()

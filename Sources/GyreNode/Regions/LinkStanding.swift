@@ -2,20 +2,21 @@ import GyreBase
 package import GyreMembership
 package import GyreMessages
 
-/// What a node has learned since its start about its right to use the stored links.
+/// What a node has learned since startup about whether it may use its stored links.
 struct LinkStanding {
     /// How long a restarted node waits to hear whether its region is still linked.
     static let confirmationMost = TimeSpan.seconds(5)
 
-    /// Whether another member had the chance to notice that this node's disk is an old copy, or there is no other member.
+    /// Whether this node has met another member, which could notice if its disk is an old copy. Also true if there is
+    /// no other member.
     var hasMetRegion = false
-    /// Whether a member has noticed that.
+    /// Whether a member has noticed that this node's disk is an old copy.
     var isDiskBehind = false
     /// Whether the node has no stored link, has heard that a link works, or has failed to reach any other region.
     var isSettled: Bool
-    /// When the node stops waiting for that; nil before the first tick.
+    /// When the node stops waiting for `isSettled`; nil before the first tick.
     var settleBy: Instant?
-    /// The addresses that a dial has failed to reach, until `isSettled`.
+    /// The addresses that could not be dialed. They are tracked only until `isSettled`.
     var unreachable: Set<String> = []
 }
 
@@ -70,7 +71,8 @@ extension Node {
         state.secondAt = self.now.instant
     }
 
-    /// A dial has failed. A node that can reach no other region serves its homes, as it does during any cut.
+    /// Records a failed dial. A node that can reach no other region accepts writes to the buckets whose home is its
+    /// region, as it does during any network partition.
     mutating func noteUnreachable(_ address: PeerAddress) {
         let state = self.regions
         guard self.isAwaitingLinks else { return }
@@ -79,8 +81,8 @@ extension Node {
         if state.standing.unreachable.isSuperset(of: addresses) { state.standing.isSettled = true }
     }
 
-    /// Makes `--region-links off` permanent once all running members have it. A single node of several never does, so a mistake in one
-    /// node's settings only suspends the links.
+    /// Makes `--region-links off` permanent once all running members have it. In a region of several nodes, at least
+    /// two must have it, so a mistake in one node's settings only suspends the links.
     mutating func applyLinksOff() {
         guard self.hasLinksOff, self.regions.own != nil, self.regions.standing.hasMetRegion else { return }
         let members = self.membership.members.filter { $0.state != .removed }
@@ -88,11 +90,11 @@ extension Node {
         if running.allSatisfy(\.hasLinksOff), running.count >= min(2, members.count) { self.unlinkOwnRegion(.linksOff) }
     }
 
-    /// Marks this region's own record as removed, which reaches its present and future members. The other records stay as they are:
-    /// a region that has not heard of the removal would believe such a mark.
+    /// Marks this region's own record as removed, which reaches its present and future members. The other regions'
+    /// records are not marked, because a region that has not heard of the removal would believe such a mark.
     mutating func unlinkOwnRegion(_ cause: RemovalCause) {
         guard var own = self.regions.own else { return }
-        // Members that run an older program cannot read the other causes.
+        // Members that run an older version cannot decode the other causes.
         own.removal = self.hasAdopted(.clusterIdentity) ? cause : .removed
         if own.removal != cause { self.event(.region(own.region, cause.text(for: own.region))) }
         self.learn([own])

@@ -4,7 +4,7 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// Adding and removing regions, and whom a node takes for a node of one.
+/// Adding and removing regions, and the handshake that admits a node of another region.
 extension Node {
     mutating func change(_ change: RegionChange, _ target: ReplyTarget, until deadline: Instant) {
         let state = self.regions
@@ -53,7 +53,7 @@ extension Node {
     private var objectionToLinks: String? {
         if self.regions.isRemoved { return LinkHello.objection(toRemoved: self.regions.name) }
         if let obstacle = self.linkObstacle { return obstacle }
-        // A new region of that name would be the home before it has the keys.
+        // A new region with a removed home's name would become the home before it has the keys.
         let linked = self.regions.staged.records.filter { !$0.isRemoved }.map(\.region)
         return self.buckets.table.records.compactMap(\.properties.home?.region).first { !linked.contains($0) }.map {
             "a bucket in region \(self.regions.name) still has the removed region \($0) as its home. "
@@ -68,7 +68,8 @@ extension Node {
 
     // MARK: - The handshake
 
-    /// Made of the ring, so that members which are asked at the same time come to the same.
+    /// This region's record. A new one gets its identity from the ring, so that members that are invited concurrently
+    /// compute the same identity.
     private var localRecord: RegionRecord {
         let members = self.membership.members.filter { $0.state != .removed }
         return self.regions.own
@@ -81,7 +82,7 @@ extension Node {
     private func hello(over connection: RemoteConnection, invites: String = "", isNewLink: Bool = false) -> LinkHello {
         let own = self.localRecord
         let access = self.access.spread.table.linkAccess
-        // An older program would accept a new link without the check for conflicts.
+        // An older version would accept a new link without the check for conflicts.
         let needed = isNewLink && self.checksNewLinks ? max(self.diskFormat, .clusterIdentity) : self.diskFormat
         return LinkHello(
             node: self.me, region: own.name,
@@ -92,7 +93,7 @@ extension Node {
             incarnations: self.regions.incarnations, tieBreaker: connection.tieBreaker)
     }
 
-    /// False only where the simulator stands in for an older program.
+    /// False only when the simulator emulates an older version.
     private var checksNewLinks: Bool { self.membership.me.format >= .clusterIdentity }
 
     mutating func greet(_ connection: RemoteConnection) {
@@ -108,7 +109,7 @@ extension Node {
         let state = self.regions
         guard hello.invites.isEmpty else { return self.onInvitation(hello, over: connection) }
         guard connection.survey == nil else { return self.close(connection) }
-        // The member that accepted the link may have ended before its disk had that.
+        // The member that accepted the link may have crashed before it stored the link.
         let own = self.localRecord
         if state.staged.records.isEmpty, self.linkObstacle == nil,
             hello.table.contains(where: { ($0.name, $0.region, $0.isRemoved) == (own.name, own.region, false) })
@@ -127,7 +128,7 @@ extension Node {
         self.open(connection, hello, to: remote)
     }
 
-    /// Closes the connection unless the node at its other end may be listened to.
+    /// Whether the remote node may use the link. If not, the connection is refused and closed.
     mutating func admits(_ hello: LinkHello, over connection: RemoteConnection) -> Bool {
         let record = self.regions.table[hello.region]
         var reason: String?
@@ -153,7 +154,8 @@ extension Node {
         return reason == nil
     }
 
-    /// The mode in force has changed: closes the connections to nodes whose `--auth` is now stricter than this node.
+    /// Closes the connections to nodes whose `--auth` is now stricter than this node's. Called when the authentication
+    /// mode changes.
     mutating func checkAccessOfLinks() {
         for connection in self.regions.remotes.flatMap(\.connections) {
             guard let hello = connection.hello, let reason = self.objection(toAccessOf: hello) else { continue }
@@ -163,7 +165,8 @@ extension Node {
 
     private func objection(toAccessOf hello: LinkHello) -> String? {
         let isNewLink = !hello.invites.isEmpty
-        // An older program does not report its `--auth`. Its existing links stay, or every rolling upgrade would cut them.
+        // An older version does not report its `--auth`. Keep its existing links, or every rolling upgrade would cut
+        // them.
         guard isNewLink || hello.format >= FormatVersion.safeguards.rawValue else { return nil }
         let own = self.access.spread.table.linkAccess
         let region = hello.regionName
@@ -249,7 +252,7 @@ extension LinkHello {
     fileprivate func objection(toJoining other: LinkHello) -> String? {
         let all = self.table + other.table
         let linked = all.filter { !$0.isRemoved }
-        // What the others have deleted since then would come back.
+        // Linking a removed region again would bring back keys that the other regions have deleted since.
         if let removed = linked.first(where: { one in all.contains { $0.name == one.name && $0.isRemoved } }) {
             return Self.objection(toRemoved: removed.region)
         }

@@ -29,7 +29,7 @@ package struct Outbox {
     private struct Postponed {
         let shipment: Shipment
         let due: Instant
-        /// Whether it waits because its key is a large collection that was sent whole recently.
+        /// Whether the shipment waits because its key is a large collection that was recently sent whole.
         let isPaced: Bool
     }
 
@@ -56,16 +56,17 @@ package struct Outbox {
     /// The pages that may have unfinished shipments, in log order.
     private var pages: [Ticket] = []
     private var openComparisonShipments = 0
-    /// By token, the position before which an existing shipment covers all entries. A key that changed many times is sent once.
+    /// For each token, the log position up to which an existing shipment covers all entries. A key that changed many
+    /// times is thus sent once.
     private var covered: [Token: UInt64] = [:]
 
     private var ready = CircularBuffer<Shipment>()
-    /// The names from the log among the ready shipments. Their reads will also see later changes.
+    /// The keys of the ready shipments that came from the log. Their reads will also see later changes.
     private var readyNames: Set<ObjectName> = []
     /// How many shipments may still begin in this tick. Cached reads would otherwise occupy the node's thread until all are done.
     private var allowance = 0
     private var postponed: [Postponed] = []
-    /// By name, the position of the earliest page that waits for a postponed shipment.
+    /// For each key with a postponed shipment, the position of the earliest log page that waits for it.
     private var postponedFrom: [ObjectName: UInt64] = [:]
     private var nextResumeAt = Instant.start
 
@@ -170,9 +171,10 @@ package struct Outbox {
         self.covered = [:]
     }
 
-    /// Adds a shipment for each name that a comparison found to differ.
+    /// Adds a shipment for each key that a comparison found to differ.
     package mutating func add(differing names: [ObjectName], _ ticket: Ticket) {
-        // Without the import of NIOCore this compiles too, as the generic `append` that copies the whole buffer.
+        // Keep the NIOCore import. Without it, `ready.append` compiles to a generic version that copies the whole
+        // buffer.
         for name in names { self.add(Shipment(name, ticket)) }
     }
 
@@ -200,7 +202,8 @@ package struct Outbox {
             && self.inFlightBytes + self.pendingReads * self.expectedRecordBytes < Self.inFlightBytesMax
     }
 
-    /// Whether a postponed shipment will do the work of this one, and holds the position in the log until then.
+    /// Whether a postponed shipment already covers this one, and holds back the acknowledged log position until it is
+    /// sent.
     private func isRedundant(_ shipment: Shipment) -> Bool {
         guard !self.postponedFrom.isEmpty, shipment.holder == nil, let page = shipment.ticket.page else { return false }
         return self.postponedFrom[shipment.name].map { $0 <= page.position } ?? false
@@ -281,7 +284,7 @@ package struct Outbox {
 
     // MARK: - Invariants
 
-    /// Recounts the totals from the reads and the unanswered batches, which the node holds.
+    /// Recounts the totals from the reads and the unanswered batches, which the node tracks.
     package func checkInvariants(readsInFlight: Int, batches: [Batch]) throws(InvariantViolation) {
         try requireTotal("reads for a region", self.pendingReads, recounted: readsInFlight)
         try requireTotal(

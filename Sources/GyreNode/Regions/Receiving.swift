@@ -5,7 +5,8 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Merging records of another region: on the own disk first, then on those of the other owners as for a put. It takes no dot and no lock.
+/// Merging records from another region. A record is merged on the local disk first, and then replicated to the other
+/// owners like a put. It needs no dot and no lock.
 extension Node {
     mutating func receive(
         _ records: [NamedRecord], _ tag: UInt64, exact: Set<UInt64>? = nil, over connection: RemoteConnection
@@ -26,7 +27,7 @@ extension Node {
         let state = self.regions
         while let item = state.inbox.takeQueued() {
             let record = item.record.record
-            // A tail names no new segment.
+            // Only whole journals are checked for segments, because a tail refers to no new segment.
             let journals = (try? Siblings.peek(record))?.hasJournal ?? false ? try? Siblings(encoded: record) : nil
             let named = journals?.versions.filter { $0.bytesMissing == 0 && !$0.isEnded }.segments.map(\.name) ?? []
             if state.inbox.hasSegments(named) {
@@ -40,7 +41,7 @@ extension Node {
     private mutating func merge(_ item: Inbox.Item, hasSegments: Bool = true) {
         self.regions.inbox.beginMerge()
         guard hasSegments else { return self.end(item.arrival, item.place, isMerged: false) }
-        // The merge of a whole journal would succeed, but might leave siblings. That of a tail is refused instead.
+        // Check a whole journal first, because merging it might leave siblings. A tail would be refused instead.
         if let journal = self.replayableJournal(in: item), !journal.hasTail, self.admits(item) {
             return self.inspect(PendingReplay(item, .beforeMerge(journal)))
         }
@@ -79,7 +80,7 @@ extension Node {
         guard self.replicateOutcome(outcome, name) == .durable, case .merged(let digest, _, let change) = outcome,
             let own = replicas.owners.slot(of: self.me)
         else { return self.end(arrival, place, isMerged: false) }
-        // A bucket that needs more disks than the region's default must not hold up the link. Barriers wait for the rest.
+        // Cap W at the region's default, so that one bucket cannot stall the link. Barriers wait for the other copies.
         let needed = needs.all.lowered(to: self.quorums.each { $0.writes })
         if needed.isBelow(needs.all) { self.regions.mayOweCopies = true }
         if let change, change.effect != .ballotOnly,
@@ -96,14 +97,15 @@ extension Node {
             Admission(
                 target: .region(arrival.tag, place: place), replicas: replicas, localIndex: own, isSloppy: isSloppy,
                 needed: needed, primariesNeeded: 0, deadline: self.now.instant.advanced(by: .seconds(5))))
-        // The others get what stands here. What came may be older than a tombstone, and would reach them behind this node's marker.
+        // Replicate the merged local record. The received one may be older than a tombstone, and would reach the other
+        // owners after this node's garbage collection marker.
         guard isSame else {
             return self.store(.update(StorageTag(rawValue: tag), name, .delete(seen: .blind)))
         }
         self.onLocalWrite(tag, .updated(record, digest, context: VersionVector(), change: nil))
     }
 
-    /// The put of a record, or the get of a segment, has its answer.
+    /// Handles the response to the put of a received record, or to the get of a segment or a shipment check.
     mutating func onInboxAnswer(_ tag: UInt64, _ place: Int, _ response: ClientResponse) {
         if let check = self.regions.checks.removeValue(forKey: tag) { return self.onChecked(check, response) }
         let hasFailed = if case .failed = response { true } else { false }
@@ -118,7 +120,7 @@ extension Node {
         self.regions.inbox.endProbe(tag, isFound: !hasFailed && response != .notFound(context: VersionVector()))
     }
 
-    /// A record needs no more work. The batch is answered after its last record.
+    /// Finishes one record of a batch. The batch is answered after its last record.
     mutating func end(_ arrival: Arrival, _ place: Int, isMerged: Bool, behind mark: JournalMark? = nil) {
         let failure = isMerged ? nil : Unmerged(place: UInt64(place), behind: mark)
         let isComplete = self.regions.inbox.endMerge(of: arrival, failure: failure)
@@ -133,7 +135,7 @@ extension Node {
         self.effects.append(.link(.send(arrival.connection, .region(answer))))
     }
 
-    /// Merges the heads whose segments have come, and looks for those of the others.
+    /// Merges the list heads whose segments have arrived, and looks up the segments that are still missing.
     mutating func continueInbox() {
         let state = self.regions
         guard let heads = state.inbox.takeHeads(at: self.now.instant) else { return }
@@ -147,7 +149,7 @@ extension Node {
 }
 
 extension Arrival {
-    /// Clients are told of the record at that place when its merge ends.
+    /// Arranges for clients to be notified of the record at index `place` when its merge ends.
     func noteChange(at place: Int) {
         let latest = (try? Siblings(encoded: self.records[place].record))?.versions.max { $0.time < $1.time }
         self.changes[place] = Change(received: latest, of: self.records[place].name)

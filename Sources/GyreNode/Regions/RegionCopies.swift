@@ -3,8 +3,8 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Detects nodes of other regions that run on copies of disks (docs/internals/regions.md). A copy has the IDs of its original, so only
-/// the life of its process and the ceiling of its dots tell them apart.
+/// Detects nodes of other regions that run on copies of disks (docs/internals/regions.md). A copy has the IDs of its
+/// original, so only its incarnation and its dot ceiling tell them apart.
 extension Node {
     /// Why a node of a linked region is refused, and whether its whole region must unlink itself.
     struct CopyObjection {
@@ -12,16 +12,18 @@ extension Node {
         var cause: RemovalCause?
     }
 
-    /// The most rival processes that are remembered for one connection.
+    /// The maximum number of rival processes that are remembered for one connection.
     private static let rivalsMax = 8
 
-    /// Records the present life. This must precede its first lease, or a crash would hide that the disk was put back.
+    /// Stores the current incarnation. This must precede its first dot lease, or a crash could hide that the disk was
+    /// restored from a copy.
     mutating func storeIncarnation() {
         guard let document = self.regions.startDocument.take() else { return }
         self.store(.keep(self.diskTag(.region(.isIncarnationStored)), document: .regions, document.fieldBytes))
     }
 
-    /// Nil if the sender of `hello` is the only process of its node, and its disk has all that it has reported.
+    /// Why the sender of `hello` is refused as a possible copy. Nil if it is the only process of its node, and its disk
+    /// has everything that the node has reported before.
     mutating func copyObjection(to hello: LinkHello) -> CopyObjection? {
         guard let remote = self.regions[hello.region] else { return nil }
         let incarnation = hello.incarnations.last?.number ?? 0
@@ -32,7 +34,7 @@ extension Node {
             known.isAhead(of: hello.incarnations)
         else { return nil }
         let disk = "the disk of \(known.member.name) in region \(remote.record.region) was restored from an older copy"
-        // A node that has stayed connected since the lost state was reported proves that the region as a whole was not put back.
+        // If another node has stayed connected since the lost state was reported, the whole region was not restored.
         let reportedAt = remote.pingedAt[hello.node]
         let isAlone = remote.connections.contains { open in reportedAt.map { open.openedAt < $0 } ?? false }
         let objection =
@@ -44,8 +46,11 @@ extension Node {
         return objection
     }
 
-    /// The rival is a copy if the connected process has answered a ping that was sent after the rival's first hello: both ran at the
-    /// same time. If the node has merely restarted, the old connection falls silent and is closed.
+    /// Refuses a second process of a node that is already connected.
+    ///
+    /// The rival is a copy if the connected process has answered a ping that was sent after the rival's first hello,
+    /// because both then ran at the same time. If the node has merely restarted, the old connection falls silent and is
+    /// closed.
     private mutating func objection(toRival incarnation: UInt64, of open: RemoteConnection) -> CopyObjection {
         let reason = "region \(self.regions.name) is still connected to another process that has this node's identity"
         if let firstHello = open.rivals[incarnation] {

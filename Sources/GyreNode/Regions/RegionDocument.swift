@@ -2,23 +2,24 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// Why a node cannot start with what its disk says of regions.
+/// The stored region links are unreadable or belong to another region, so the node cannot start.
 package struct RegionDocumentError: Error, CustomStringConvertible {
-    /// For a person.
+    /// The error message for the operator.
     package let description: String
 }
 
-/// What a node remembers of a node of another region.
+/// What a node stores about a node of another region.
 struct RemoteNode: Field, Equatable {
     var member: RemoteMember
-    /// Its last life that was heard, the ceiling of its dots then, and what its program read; all 0 before that.
+    /// The remote node's last reported incarnation, dot ceiling and supported format. All are 0 before its first
+    /// report.
     var incarnation: UInt64 = 0
     var ceiling: UInt64 = 0
     var format: UInt64 = 0
 
     init(_ member: RemoteMember) { self.member = member }
 
-    /// Whether a disk with that past lacks what this node has heard of it.
+    /// Whether a disk with this history of incarnations lacks state that the remote node has reported before.
     func isAhead(of incarnations: [NodeIncarnation]) -> Bool {
         guard let index = incarnations.firstIndex(where: { $0.number == self.incarnation }) else {
             return self.incarnation != 0 && incarnations.contains { $0.floor < self.ceiling }
@@ -38,15 +39,15 @@ struct RemoteNode: Field, Equatable {
     }
 }
 
-/// What a node remembers of a link.
+/// What a node stores about a link.
 struct RegionNote: Field, Equatable {
     let region: UInt64
-    /// The other region has all names of the log before this place.
+    /// The other region has all changes in the log before this epoch and position.
     var epoch: UInt64 = 0
     var position: UInt64 = 0
-    /// The comparison epoch in which all partitions were last compared; 0 if a record has been given up since.
+    /// The comparison epoch in which all partitions were last compared; 0 if a record has been abandoned since.
     var compared: UInt64 = 0
-    /// The time of the oldest change that it may lack, in milliseconds.
+    /// The time, in milliseconds, of the oldest change that the other region may lack.
     var oldest: UInt64?
     var nodes: [RemoteNode] = []
 
@@ -74,7 +75,7 @@ struct RegionDocument: Field, Equatable {
     var table: [RegionRecord] = []
     var incarnations: [NodeIncarnation] = []
     var losses: UInt64 = 0
-    /// What is left of `RegionOptions.watchSpan`, in 24ths.
+    /// How much longer the log is kept for feed readers, in 24ths of `RegionOptions.watchSpan`.
     var watchedFor: UInt64 = 0
     var notes: [RegionNote] = []
     /// Since `FormatVersion.regionReplay`, and omitted if empty.
@@ -94,7 +95,7 @@ extension RegionDocument {
         if reader.readableBytes > 0 { self.fills = try reader.read() }
     }
 
-    /// What a node that is started in a region, or in none, goes on with.
+    /// Decodes the stored document, if any. `region` is the name that the node was started with, and may be empty.
     init(_ bytes: ByteBuffer?, region: String) throws(RegionDocumentError) {
         do { self = try bytes.map(Self.init(fieldBytes:)) ?? Self() } catch {
             throw RegionDocumentError(description: "cannot read the stored region links (\(error))")

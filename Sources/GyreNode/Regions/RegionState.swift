@@ -4,50 +4,50 @@ package import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// A node's region, and its change log.
+/// Options for a node's region and its change log.
 package struct RegionOptions: Sendable {
-    /// Empty for that of the other members.
+    /// The name of the region. If empty, the node adopts the name that the other members use.
     package var name = ""
-    /// Beyond so many bytes the oldest entries of the log go.
+    /// The maximum size of the change log. Beyond it, the oldest entries are removed.
     package var logBytesMax: UInt64 = 256 << 20
-    /// For so long after a reader has asked, the log is kept for the feed.
+    /// How long the log is kept for the change feed after a reader's last request.
     package var watchSpan = TimeSpan.seconds(86_400)
     /// Repeated whole transfers of collections of this size or more are paced.
     package var pacedBytes = 64 << 10
     /// How many records may wait for another attempt to send them to one region.
     package var postponedMax = 16_384
 
-    /// The defaults.
     package init() {}
 }
 
-/// What happens to a connection between regions. It carries messages both ways, in order, and loses none before its end.
+/// An event on a connection between regions. A connection carries messages in both directions, in order, and loses none
+/// until it closes.
 package enum LinkInput: Sendable {
-    /// The shell has given it a number; `dialled` is nil where the other end has opened it.
+    /// A connection has opened, with a number from the shell. `dialled` is nil if the remote node opened it.
     case opened(UInt64, dialled: PeerAddress?)
-    /// Nil for a part of a long message.
+    /// Data has arrived. The message is nil if only a part of a long message has arrived.
     case received(UInt64, PeerMessage?)
-    /// It has ended.
+    /// The connection has closed.
     case closed(UInt64)
-    /// A dial has come to nothing.
+    /// A connection attempt has failed.
     case failed(PeerAddress, reason: String)
-    /// A client's message is for the subscribers of other regions too.
+    /// A client has published a message, which must also reach the subscribers in other regions.
     case publish(channel: ByteBuffer, message: ByteBuffer)
     /// The executor has finished the `LinkEffect.replay` with this tag.
     case replayed(UInt64, ReplayOutcome)
 }
 
-/// What a node does about such connections.
+/// An action that a node requests for connections between regions.
 package enum LinkEffect: Sendable {
-    /// Ends as `opened` or `failed`.
+    /// Opens a connection. The result arrives as `LinkInput.opened` or `LinkInput.failed`.
     case dial(PeerAddress)
-    /// Only a published message may be dropped.
+    /// Sends a message. Only a pub/sub message may be dropped.
     case send(UInt64, PeerMessage)
-    /// Behind what was sent.
+    /// Closes the connection after all earlier messages have been sent.
     case close(UInt64)
     /// The check before a first link on this connection waits for `Node.noteLargeCollection`.
     case findLargeCollection(UInt64)
-    /// For the executor. It must always end as `LinkInput.replayed` with this tag.
+    /// Asks the executor to replay a journal. It must always answer with `LinkInput.replayed` and this tag.
     case replay(UInt64, ReplayRequest)
 }
 
@@ -59,20 +59,20 @@ final class RemoteConnection {
     let tieBreaker: UInt64
     let openedAt: Instant
     var heardAt: Instant
-    /// When the latest ping that was answered had been sent.
+    /// The send time of the latest ping that was answered.
     var answeredPing = Instant.start
-    /// By life, when other processes of the same node first tried to connect.
+    /// When each other process of the same node first tried to connect, by incarnation.
     var rivals: [UInt64: Instant] = [:]
     /// Set while the connection carries the check before a first link.
     var survey: ClusterSurvey?
     /// The region that has asked for a first link over this connection, until the request has an outcome.
     var requestingRegion: String?
-    /// Once both have accepted each other.
+    /// The remote node's hello; nil until both nodes have accepted each other.
     var hello: LinkHello?
     var view: RegionView?
     /// The remote node's cluster time, as an origin of `ClusterClock`; nil before its first pong.
     var clockOrigin: Int64?
-    /// Records that are read and not sent, and by tag those that are not answered.
+    /// The records that have been read but not sent. `sent` has the unacknowledged batches, by tag.
     var batch = Batch()
     var sent: [UInt64: Batch] = [:]
 
@@ -95,9 +95,9 @@ final class RemoteRegion {
     }
 
     var record: RegionRecord
-    /// What the disk keeps of it.
+    /// The state of the link that is stored on disk.
     var note: RegionNote
-    /// Sorted by node.
+    /// The accepted connections, sorted by node ID.
     var connections: [RemoteConnection] = []
     var view: RegionView?
     var ring: Ring?
@@ -109,9 +109,9 @@ final class RemoteRegion {
     /// outage, and is nil until the region has answered once since this node started.
     private(set) var clockOrigin: Int64?
     var outage: Outage?
-    /// When each of its nodes last reported its ceiling of dots to this process.
+    /// When each node of the region last reported its dot ceiling to this process.
     var pingedAt: [NodeID: Instant] = [:]
-    /// When one of its nodes was last refused because of the authentication modes.
+    /// When a node of the region was last refused because of the authentication modes.
     var accessRefusedAt: Instant?
 
     init(_ record: RegionRecord, _ note: RegionNote, options: RegionOptions) {
@@ -131,7 +131,7 @@ final class RemoteRegion {
         self.clockOrigin = self.connections.compactMap(\.clockOrigin).min()
     }
 
-    /// A connection to an owner of a token, preferably the one of that rank.
+    /// A connection to a remote owner of `token`, preferably the owner at index `rank`.
     func route(_ token: Token, rank: Int) -> RemoteConnection? {
         guard let owners = self.ring.map({ $0.owners(of: $0.partition(of: token)) }) else { return nil }
         for step in 0..<owners.count {
@@ -149,24 +149,25 @@ struct ShipmentFetch {
     let deadline: Instant
 }
 
-/// All that a node knows of regions (docs/internals/regions.md).
+/// A node's state for regions (docs/internals/regions.md).
 final class RegionState {
-    /// Empty where nobody has said one.
+    /// The name of the local region; empty if none is configured.
     var name: String
-    /// In force and on the disk, and what the disk will hold.
+    /// The table of regions that is on disk and in force. `staged` also has the changes that are not yet on disk.
     var table: RecordTable<RegionRecord>
     var staged: RecordTable<RegionRecord>
-    /// Sorted as their records.
+    /// The linked regions, in the order of their records.
     var remotes: [RemoteRegion] = []
     var fills: FirstFills
     var incarnations: [NodeIncarnation]
-    /// The document from the disk with the present life added, until it is written back; nil without links.
+    /// The stored document with the current incarnation added, until it is written back; nil without links.
     var startDocument: RegionDocument?
-    /// The document that the disk has; nil before the first of this life.
+    /// The document on disk; nil until this incarnation has written it.
     var kept: RegionDocument?
-    /// The tag of its write. That one does not raise the ceiling of dots, or two regions would note each other's for ever.
+    /// The tag of the document write in flight. This write does not raise the dot ceiling, or two regions would keep
+    /// storing each other's new ceilings forever.
     var keeping: UInt64?
-    /// Operators who are answered when the disk has the staged table.
+    /// The operator requests to answer once the staged table is on disk.
     var operators: [ReplyTarget] = []
     var invitation: Invitation?
     var pendingRemoval: RegionRemoval?
@@ -174,28 +175,31 @@ final class RegionState {
 
     var connections: [UInt64: RemoteConnection] = [:]
     var dialling: Set<PeerAddress> = []
-    /// By address, why the last connection came to nothing.
+    /// For each address, why the last connection failed.
     var faults: [String: String] = [:]
     var secondAt = Instant.start
     var toldView: RegionView?
     var toldTables: UInt64 = 0
-    /// What the other members have last said.
+    /// The link figures that each other member has last reported.
     var shares: [NodeID: [LinkShare]] = [:]
     var losses: UInt64
-    /// Whether hints were here when a comparison became due: it cannot have found their writes.
+    /// Whether this node had hints when a comparison became due. The comparison cannot find their writes, so another
+    /// one follows their delivery.
     var comparesAfterHints = false
 
-    /// Whether a received record may be on fewer disks than its bucket requires. After a restart, any hint may be one.
+    /// Whether a received record may be on fewer disks than its bucket requires. This starts as true, because after a
+    /// restart any hint may be such a record.
     var mayOweCopies = true
 
     var inbox = Inbox()
     /// By tag, the received records that the executor is working on.
     var replays: [UInt64: PendingReplay] = [:]
     var fetches: [ShipmentFetch] = []
-    /// By the tag of their get.
+    /// The shipment checks in flight, by the tag of their get.
     var checks: [UInt64: ShipmentCheck] = [:]
     var barriers: [Barrier] = []
-    /// The buckets with a local home, as they were when a barrier of this node showed that all regions know them.
+    /// The records of the buckets whose home is this region, and which a barrier of this node has shown all regions to
+    /// know.
     var confirmedHomes: Set<BucketRecord> = []
     var sealingTable: CachedSealingTable?
     var flushes: [Flush] = []
@@ -227,16 +231,16 @@ final class RegionState {
     }
 
     var own: RegionRecord? { self.staged.records.first { $0.region == self.name && !$0.isRemoved } }
-    /// Whether this region was unlinked for good.
+    /// Whether this region was permanently unlinked.
     var isRemoved: Bool { !self.staged.records.isEmpty && self.own == nil }
 
-    /// Why it was.
+    /// Why this region was unlinked; nil if it was not.
     var removal: RemovalCause? {
         guard self.isRemoved else { return nil }
         return self.staged.records.filter { $0.region == self.name }.compactMap(\.removal).max() ?? .removed
     }
 
-    /// None for a region that was removed.
+    /// The records of the other linked regions; empty if this region was removed.
     var remoteRecords: [RegionRecord] {
         let linked = self.table.records.filter { !$0.isRemoved }
         return linked.contains { $0.region == self.name } ? linked.filter { $0.region != self.name } : []
@@ -254,7 +258,7 @@ final class RegionState {
     }
 }
 
-/// What the disk does for regions and feeds.
+/// The disk requests of regions and the change feed.
 enum RegionWork {
     case kept(RegionDocument)
     case turned
@@ -270,7 +274,7 @@ enum RegionWork {
 }
 
 extension MemberRecord {
-    /// The name of the label with the address at which other regions reach the node, where that is not `address`.
+    /// The name of the label that gives the node's address for other regions, if that differs from `address`.
     package static let regionAddressLabel = "far"
 
     var asRemoteMember: RemoteMember {

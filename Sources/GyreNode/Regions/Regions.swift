@@ -5,17 +5,17 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Which regions there are, and what time brings about for them (docs/internals/regions.md).
+/// The table of regions, and the message handling and timers for regions (docs/internals/regions.md).
 extension Node {
-    /// Empty where the node has none.
+    /// The name of this node's region; empty if it has none.
     package var regionName: String { self.regions.name }
 
-    /// Whether there is another region.
+    /// Whether this region is linked with another region.
     package var isLinked: Bool { !self.regions.remotes.isEmpty }
 
     func isLinked(with region: String) -> Bool { self.regions.remotes.contains { $0.record.region == region } }
 
-    /// Says something to a node of any region.
+    /// Sends a message to a node of any region.
     mutating func say(_ node: NodeID, _ message: PeerMessage) {
         guard let connection = self.regions.connection(to: node) else {
             if !self.remoteNodes.contains(node) { self.send(node, message) }
@@ -43,7 +43,7 @@ extension Node {
 
     mutating func onRegionInquiry(_ inquiry: Inquiry, _ target: ReplyTarget, timeout: TimeSpan) {
         if self.isNoMember { return self.answer(target, .failed(.notMember)) }
-        // The client hears why before it gives up.
+        // Time out early, so that the client receives the reason before its own timeout.
         let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost) / 10 * 9)
         if inquiry.topic == .regionBarrier { return self.beginBarrier(target, until: deadline) }
         self.adoptAutomaticFormats()
@@ -57,7 +57,7 @@ extension Node {
         } catch { self.answer(target, .failed(.badRequest("cannot decode the request: \(error)"))) }
     }
 
-    /// A member, or this node itself, says something.
+    /// Handles a region message from another node or from this one.
     mutating func onRegion(from node: NodeID, _ message: RegionMessage) {
         switch message {
         case .table(let region, let records):
@@ -103,9 +103,10 @@ extension Node {
         }
     }
 
-    // MARK: - Time
+    // MARK: - Timers
 
-    /// Wanted with every tick. A cluster without regions and readers pays for the first look.
+    /// Advances the change log, the feeds and all links. Called on every tick. Without regions or feed readers, it
+    /// returns after the first check.
     mutating func continueRegions() {
         let state = self.regions
         guard
@@ -140,7 +141,7 @@ extension Node {
 
     // MARK: - The table
 
-    /// Takes records in; they come into force when the disk has them.
+    /// Merges region records into the staged table. They come into force once they are on disk.
     mutating func learn(_ records: [RegionRecord]) {
         var hasNews = false
         for record in records.prefix(RegionRecord.countMax)
@@ -218,7 +219,7 @@ extension Node {
         self.tell(node, .table(region: self.regions.name, records))
     }
 
-    /// A member may be new, or have missed something.
+    /// Sends the table of regions and a heartbeat to a member, which may be new or may have missed updates.
     mutating func greetWithRegions(_ node: NodeID) {
         self.tellTable(to: node)
         self.beat(to: [node])

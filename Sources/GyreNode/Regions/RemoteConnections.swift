@@ -42,7 +42,7 @@ extension Node {
         self.regions.faults[address.description] = String(decoding: reason.utf8.prefix(400), as: UTF8.self)
     }
 
-    /// One node of each region, and the same while connections last.
+    /// One connection to each linked region. The choice is stable while the region's connections do not change.
     private var partners: [RemoteConnection] {
         self.regions.remotes.map(\.connections).filter { !$0.isEmpty }.map {
             $0[Int((self.me.rawValue >> 1) % UInt64($0.count))]
@@ -60,7 +60,7 @@ extension Node {
             connection, at: remote.connections.count { $0.hello?.node ?? hello.node < hello.node })
         // A node that has returned may accept the records that kept failing.
         remote.comparison.incompletePasses = 0
-        // Before any record: who may read it, and how.
+        // Send users and bucket properties before any record, because they govern how records may be read.
         self.greetWithAccess(hello.node)
         self.greetWithBuckets(hello.node)
         if let view = self.localView { self.tell(hello.node, .view(view)) }
@@ -68,7 +68,7 @@ extension Node {
         self.tombstones.interrupt(by: hello.node, &self)
     }
 
-    /// Nothing that still comes over it is listened to.
+    /// Closes a connection. Messages that still arrive on it are ignored.
     mutating func close(_ connection: RemoteConnection, fault: String? = nil) {
         guard self.regions.connections.removeValue(forKey: connection.number) != nil else { return }
         self.endLinkRequest(over: connection, as: .abandoned)
@@ -81,7 +81,7 @@ extension Node {
         self.tombstones.interrupt(by: hello.node, &self)
     }
 
-    /// Wanted every second.
+    /// Pings the connections, closes silent ones, and dials missing nodes. Called every second.
     mutating func continueConnections() {
         let state = self.regions
         let view = self.localView
@@ -223,7 +223,7 @@ extension Node {
                 origin: ClusterClock.origin(of: WallTime(milliseconds: wall), at: self.now), of: hello.node)
             let trip = max(0, self.now.instant.nanoseconds - Int64(clamping: sent)) / 1_000_000
             let ahead = Int64(min(wall, HybridTime.millisecondsMax)) - Int64(clamping: self.now.wall.milliseconds)
-            // The other clock was read at some moment of the trip.
+            // The remote clock was read at an unknown moment of the round trip.
             remote.figures.roundTripMilliseconds = trip
             remote.figures.clockAheadMilliseconds = ahead > 0 ? ahead : min(0, ahead + trip)
         case .askBacklog(let tag):

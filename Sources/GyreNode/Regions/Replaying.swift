@@ -6,13 +6,13 @@ import NIOCore
 
 /// A received record for which the local record is being read, or on which the executor is working.
 struct PendingReplay {
-    /// Where the record is in its ordinary merge.
+    /// How far the record's ordinary merge has progressed.
     enum Stage {
-        /// It is a whole journal, and has not been merged.
+        /// The record is a whole journal, and has not been merged.
         case beforeMerge(Siblings)
-        /// It is a tail that does not continue the local journal, which has that mark.
+        /// The record is a tail that does not continue the local journal, which ends at the given mark.
         case afterRefusal(Siblings, behind: JournalMark)
-        /// It has been merged and replicated.
+        /// The record has been merged and replicated.
         case afterMerge
     }
 
@@ -42,7 +42,8 @@ extension Node {
         return versions.contains { $0.metadata.isEnding || $0.collectionKind != nil && $0.bytesMissing == 0 }
     }
 
-    /// In a bucket with a home, only one region writes.
+    /// Whether a received record may be replayed. A bucket with a home needs no replay, because only one region writes
+    /// it.
     private mutating func allowsReplay(_ item: Inbox.Item) -> Bool {
         let bucket = item.record.name.bucket
         guard item.arrival.exactPlaces?.contains(UInt64(item.place)) == false else { return false }
@@ -50,7 +51,7 @@ extension Node {
             && self.buckets.table.properties(of: bucket)?.home == nil
     }
 
-    /// Reads the local record. Of a single journal, this reads no entries.
+    /// Reads the local record. If it is a single journal, its entries are not read.
     mutating func inspect(_ replay: PendingReplay) {
         self.store(.read(self.diskTag(.region(.inspect(replay))), replay.item.record.name, .tail(after: .start)))
     }

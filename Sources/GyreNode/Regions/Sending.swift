@@ -5,17 +5,18 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Following the local change log, and sending the present record of each name to one owner in another region.
+/// Follows the local change log, and sends the current record of each logged key to one owner in each other region.
 extension Node {
-    /// A journal whose entries depend on writes that the receiver lacks is sent whole after so many attempts, about 0.3 s.
+    /// After this many attempts (about 0.3 s), a journal whose entries depend on writes that the receiver lacks is sent
+    /// whole.
     private static let gapAttemptsMax = 4
-    /// A record is merged without a replay, which needs a lock, after so many failed attempts, about 5 s.
+    /// After this many failed attempts (about 5 s), a record is merged without a replay, because a replay needs a lock.
     private static let replayAttemptsMax = 8
-    /// A record is left to a comparison after so many failed attempts, about 20 s.
+    /// After this many failed attempts (about 20 s), a record is left to a comparison.
     private static let attemptsMax = 12
-    /// The same while the outbox is crowded. Each attempt goes to another owner.
+    /// Replaces `attemptsMax` while the outbox is crowded. Each attempt goes to a different owner.
     private static let crowdedAttemptsMax = 3
-    /// A collection counts as idle if nothing was added to it for so long.
+    /// A collection counts as idle if nothing was added to it for this long.
     private static let idleMilliseconds: UInt64 = 10_000
 
     mutating func continueOutbox(of remote: RemoteRegion) {
@@ -63,7 +64,7 @@ extension Node {
         self.regions.hasWork = true
     }
 
-    /// The log lacks names that the region may lack too: it goes on from the end, and comparisons find the rest.
+    /// Skips to the end of the log, because it lacks changes that the region may need. Comparisons find those changes.
     mutating func skipLog(for remote: RemoteRegion) {
         remote.comparison.since = [remote.oldest, remote.note.oldest].compactMap(\.self).min()
         remote.note.epoch = self.changeLog.extent.epoch
@@ -117,7 +118,7 @@ extension Node {
         case .record(let record):
             remote.outbox.noteRecord(bytes: record.readableBytes)
             if !self.beginCheck(of: record, shipment, for: remote) { self.ship(record, shipment, to: remote) }
-        // A round has dropped it in all regions, or its new owners have it and compare.
+        // Either it was garbage-collected in all regions, or it has moved to new owners, which compare.
         case .absent: remote.outbox.finish(shipment)
         case .corrupt:
             if shipment.ticket.page != nil { self.noteLoss() }
@@ -139,7 +140,8 @@ extension Node {
         if connection.batch.isFull { self.sendBatch(over: connection, to: remote) }
     }
 
-    /// Whether a comparison has found a journal that nobody is adding to. Sending it whole makes the regions equal again.
+    /// Whether a comparison found this shipment and the key is not an active journal. Sending it whole makes the
+    /// regions equal again.
     private func isIdleDifference(_ journal: Version?, _ shipment: Shipment) -> Bool {
         guard shipment.ticket.page == nil else { return false }
         guard let added = journal?.lastAddition.milliseconds else { return true }
@@ -158,13 +160,13 @@ extension Node {
             case .entries(let entries) where !shipment.isExact:
                 return Siblings(journal: record)?.with(entries: entries).encoded ?? record
             case .earlierWrites where shipment.failures < Self.gapAttemptsMax:
-                // They come from a third region, and are probably on their way.
+                // The missing writes come from a third region, and are probably in flight.
                 self.retry(shipment, for: remote)
                 return nil
             case .everything
             where record.readableBytes >= self.options.regions.pacedBytes && !shipment.hasYielded
                 && !self.isFirstOwner(of: shipment.name):
-                // After a rewrite, all owners that have coordinated a write find this gap at the same time.
+                // Let the first owner send it. After a rewrite, all coordinating owners find this gap at once.
                 shipment.hasYielded = true
                 self.postpone(shipment, for: remote, by: WholeTransferPace.arrival, isPaced: true)
                 return nil
@@ -177,7 +179,7 @@ extension Node {
             return !hasJournal || self.maySendWhole(record.readableBytes, shipment, to: remote) ? record : nil
         }
         if journal.entries(after: after) != nil { return record }
-        // Of a large one the head alone is sent first: its answer says how far the other region is.
+        // For a large journal, first send only the head. The answer tells how much the other region has.
         if mark.length >= self.options.regions.pacedBytes, !shipment.isMarkReported { return record }
         guard self.maySendWhole(mark.length, shipment, to: remote) else { return nil }
         shipment.after = nil
@@ -186,7 +188,8 @@ extension Node {
         return nil
     }
 
-    /// Returns false if the shipment has been postponed. Meanwhile another node may bring the record, and a tail will do.
+    /// Whether a collection may be sent whole now. If not, the shipment is postponed. Another node may deliver the
+    /// record meanwhile, and then a tail is enough.
     private func maySendWhole(_ bytes: Int, _ shipment: Shipment, to remote: RemoteRegion) -> Bool {
         guard bytes >= self.options.regions.pacedBytes else { return true }
         let now = self.now.instant
@@ -252,7 +255,8 @@ extension Node {
         self.regions.hasWork = true
     }
 
-    /// The next attempt goes to another owner.
+    /// Schedules another attempt with a different owner, or leaves the shipment to a comparison after too many
+    /// failures.
     mutating func retry(_ shipment: Shipment, for remote: RemoteRegion) {
         shipment.failures += 1
         let limit = remote.outbox.isCrowded ? min(Self.crowdedAttemptsMax, remote.connections.count) : Self.attemptsMax

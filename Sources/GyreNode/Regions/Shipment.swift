@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// A name whose present record has to reach another region. Each attempt reads the record again.
+/// A key whose current record must be sent to another region. Each attempt reads the record again.
 package final class Shipment {
     package let name: ObjectName
     /// The owner that has the write once this node's hint is delivered; nil if the local disk has it.
@@ -11,13 +11,13 @@ package final class Shipment {
     let ticket: Ticket
     /// Only the journal entries after this mark are read; nil for the whole record.
     var after: JournalMark?
-    /// Whether the other region has reported that mark.
+    /// Whether the other region has reported the mark in `after`.
     var isMarkReported = false
-    /// The writes that the other region has, if it has just reported a gap. The entries to send are chosen by them.
+    /// The other region's causal context, if it has just reported a gap. It determines which entries are sent.
     var remoteContext: VersionVector?
     /// Whether the other region has to merge the record as it is, so that both end up with the same bytes.
     var isExact = false
-    /// Whether it has waited for the first owner to send the whole journal.
+    /// Whether the shipment has already waited for the first owner to send the whole journal.
     var hasYielded = false
     /// The number of failed attempts, which selects the remote owner and the delay of the next one.
     var failures = 0
@@ -39,12 +39,11 @@ package struct Batch {
     /// Empty once the batch has been sent.
     private var records: [NamedRecord] = []
 
-    /// An empty batch.
     package init() {}
 
     var isFull: Bool { self.shipments.count >= Self.countMax || self.bytes >= Self.bytesMax }
 
-    /// The places of the records that the receiver must not replay.
+    /// The indexes of the records that the receiver must not replay.
     var exactPlaces: [UInt64] { self.shipments.indices.filter { self.shipments[$0].isExact }.map(UInt64.init) }
 
     mutating func append(_ record: NamedRecord, for shipment: Shipment) {

@@ -11,10 +11,11 @@ struct ShipmentCheck {
     let lasting: [Dot]
 }
 
-/// Keeps a write that a higher ballot may still drop away from regions that would build on it
+/// Prevents sending a write that a higher ballot may still drop, because another region could build on it
 /// (docs/internals/regions.md#replaying-journals).
 extension Node {
-    /// Begins a strict get if the record has a collection that a ballot of this cluster can drop. Returns whether it has.
+    /// Begins a strict get if the record has a collection that a ballot of this cluster can drop. Returns true if it
+    /// began one.
     mutating func beginCheck(of record: ByteBuffer, _ shipment: Shipment, for remote: RemoteRegion) -> Bool {
         let bucket = shipment.name.bucket
         guard Siblings.hasBallots(record), let cluster = self.clusterID, self.usesBallots(in: bucket),

@@ -1,15 +1,15 @@
 package import GyreBase
 
-/// Limits the rate at which one node sends the same large collections whole to one region again and again.
+/// Limits the rate at which a node repeatedly sends the same large collections whole to one region.
 ///
 /// The first transfer of a key is free, so that the first fill of a region is not slowed down. All repeated transfers
 /// share one budget, however many keys they are for.
 package struct WholeTransferPace {
     /// About how long the other region needs to receive and store a collection. It is not sent again during this time.
     static let arrival = TimeSpan.milliseconds(400)
-    /// The rate of all nodes of a region together.
+    /// The combined rate limit for all nodes of a region.
     private static let bytesPerSecond = 4 << 20
-    /// A transfer counts as repeated for this long after it could have been repeated at the earliest.
+    /// How long a transfer is remembered, counted from the earliest time at which it could be repeated.
     private static let memory = TimeSpan.seconds(10)
 
     private struct Transfer {
@@ -22,7 +22,6 @@ package struct WholeTransferPace {
     private var nextTransferAt = Instant.start
     private var nextCleanupAt = Instant.start
 
-    /// One without any transfer.
     package init() {}
 
     /// How long the key must wait before it is sent whole; nil if it need not wait.
@@ -32,7 +31,7 @@ package struct WholeTransferPace {
         return now < earliest ? earliest.since(now) : nil
     }
 
-    /// The key is sent whole by one of `senders` nodes that share the link.
+    /// Records a whole transfer of a key. `senders` is the number of nodes that share the link's rate.
     package mutating func noteTransfer(of token: Token, bytes: Int, senders: Int, at now: Instant) {
         if self.recent[token] != nil {
             let milliseconds = bytes * senders * 1_000 / Self.bytesPerSecond
@@ -43,7 +42,7 @@ package struct WholeTransferPace {
         )
     }
 
-    /// Keys that are still waiting for their turn are not forgotten.
+    /// Forgets old transfers, but not while keys are still waiting for their turn.
     package mutating func forgetOldTransfers(at now: Instant) {
         guard now >= self.nextCleanupAt,
             now >= self.nextTransferAt.advanced(by: .seconds(1)) || self.recent.count > 65_536

@@ -4,24 +4,26 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// A request that came before it was settled who owns what.
+/// A request that arrived before the cluster's first ring was committed.
 struct EarlyRequest {
-    /// The most that wait for the founding. Their values count as those of other requests do: at the listener of the node whose client asked.
+    /// The maximum number of requests that wait for the cluster to form. As for other requests, the size of their
+    /// values is accounted for by the listener that received them.
     static let countMax = 1_024
 
     let target: ReplyTarget
     let request: ClientRequest
     let trace: TraceContext?
-    /// When it is answered in any case, a little before its client gives up.
+    /// When the request fails if it is still waiting. This is shortly before its client times out.
     let deadline: Instant
 }
 
-/// How a cluster begins (docs/internals/ring.md#forming-a-cluster).
+/// Formation of a new cluster (docs/internals/ring.md#forming-a-cluster).
 ///
-/// Until the initial members agree, ranges follow from the members as nodes meet, and nobody brings what is in them along: whoever took a
-/// write then could not promise that a read finds it. So clients wait until the first ring is committed. By then every founder has the cluster ID.
+/// Until the founders agree, ownership changes as nodes meet, and no data moves with it. A write accepted in that
+/// period might not be found by a later read. Clients therefore wait until the first ring is committed. By then every
+/// founder has the cluster ID.
 extension Node {
-    /// Whether it is settled who owns what, so that from now on ranges move only by changes.
+    /// Whether the first ring is committed. From then on, ownership moves only through ring changes.
     package var isFormed: Bool { self.ringChange.state.version > 0 }
 
     /// The seeds that the founding of a cluster waits for; empty once the node has a ring.
@@ -33,12 +35,13 @@ extension Node {
         return self.membership.includesRequiredSeeds(founders) ? [] : self.membership.missingSeeds(among: founders)
     }
 
-    /// Whether all who found this cluster know who they are, so that nobody can be added.
+    /// Whether all founders know the proposed first ring, so that no founder can be added.
     var isFormationAgreed: Bool {
         self.ringChange.state.version == 0 && self.ringChange.hasReached(.knows, self.ringChange.state)
     }
 
-    /// Who would own ranges if the cluster were founded now. A node that waits to be told is no founder.
+    /// The members that would own partitions if the cluster formed now. Members that await the operator's approval are
+    /// excluded.
     var formingOwners: [RingMember] {
         RingPlaces.owners(of: self.membership.members.filter { !$0.isHeld }).map { member in
             RingMember(
@@ -46,8 +49,8 @@ extension Node {
         }
     }
 
-    /// Who founds the cluster: all that would own ranges, but not those that died meanwhile, if most are there. Of two parts that
-    /// cannot see each other only one has most of them.
+    /// The founders: `formingOwners` without the dead members, provided that a majority is alive. Only one side of a
+    /// network partition can have that majority.
     var initialMembers: [RingMember] {
         let all = self.formingOwners
         let living = all.filter { member in
@@ -56,7 +59,7 @@ extension Node {
         return living.count * 2 > all.count ? living : all
     }
 
-    /// A node without anybody else may take itself for the cluster.
+    /// Confirms this node as the cluster's only founder, if it may found a cluster and knows no other member.
     mutating func confirmAlone() {
         guard self.ringChange.state.version == 0, !self.ringChange.isConfirmed,
             self.options.membership.formsCluster, self.membership.me.replaces == nil, self.identity.mayFound,
@@ -66,10 +69,11 @@ extension Node {
         self.ringChange.isConfirmed = true
     }
 
-    /// Whether this node, which has no ring, may form one with another that has none either.
+    /// Whether this node, which has no ring, may form one with another node that has none either.
     ///
-    /// A node that lost its disk has a ring already, unless it happened while that was being founded: a ring of newcomers would take
-    /// it for whole. One that was started to wait begins none, but has its share in one whose initial members let it in.
+    /// A node that lost its disk belongs to an existing ring, unless the loss happened during formation. A ring of new
+    /// nodes would wrongly treat its replicas as complete. A node that is configured not to form a cluster proposes no
+    /// ring, but joins a proposal that includes it.
     func mayForm(with theirs: RingState) -> Bool {
         if !self.identity.mayFound { return self.clusterID != nil && theirs.nextClusterID == self.clusterID }
         if !self.options.membership.formsCluster {
@@ -78,18 +82,18 @@ extension Node {
         return self.membership.me.replaces == nil || theirs.next != nil
     }
 
-    /// A cluster has formed when its first members have stayed the same for a while.
+    /// Proposes the first ring once the set of founders has been stable for `formingDelay`.
     mutating func continueForming(random: inout SeededRandom) {
         guard self.identity.mayFound, !self.isFormationAgreed else { return }
         let state = self.ringChange.state
         let forming = self.initialMembers.sorted { ($0.place, $0.node) < ($1.place, $1.node) }
-        // The first node of a cluster, which was given no seeds, has nobody to wait for.
+        // The first node of a cluster has no seeds, so it need not wait for other founders.
         let isFirst = forming.map(\.node) == [self.me] && !self.membership.hasSeeds
         let delay = isFirst ? TimeSpan.zero : self.options.ringChange.formingDelay
         guard self.ringChange.isConfirmed, let rank = self.rank(among: forming),
             self.hasWaited(for: forming, rank, least: delay), self.membership.includesRequiredSeeds(forming.map(\.node))
         else { return }
-        // Founders that include an older program get their ID later, as in an upgrade.
+        // If a founder runs an older version, the cluster gets its ID later, as in an upgrade.
         let readsIDs = self.allMembersRead(.clusterIdentity)
         let id = state.nextClusterID ?? (readsIDs ? ClusterID(drawing: &random) : nil)
         let proposal = RingState(version: 0, base: [], next: forming, nextClusterID: id)
@@ -98,7 +102,7 @@ extension Node {
         self.keepRing(proposal)
     }
 
-    /// Whether this node founds its cluster alone and at once: it was given no seeds, and knows nobody.
+    /// Whether this node forms a cluster alone and immediately, because it has no seeds and knows no other member.
     package var isFormingAlone: Bool {
         self.ringChange.state.version == 0 && self.options.membership.formsCluster && !self.membership.hasSeeds
             && self.membership.me.replaces == nil && self.membership.members.count == 1
@@ -106,16 +110,18 @@ extension Node {
             && self.membership.includesRequiredSeeds([self.me])
     }
 
-    // MARK: - Clients that come early
+    // MARK: - Requests before the cluster has formed
 
-    /// Whether this node takes part in founding a cluster that is not founded yet.
+    /// Whether this node is a founder of a cluster that has not formed yet.
     var isForming: Bool {
         !self.isFormed && self.ringChange.isConfirmed && !self.draining
             && !self.isBanned && !self.ringChange.isClosed
     }
 
-    /// Lets a request wait until the cluster has formed; false when it can be looked at now. One that another node hands on waits as
-    /// well: that one knows already that the cluster has formed, and this one is about to.
+    /// Queues a request until the cluster has formed. Returns false if the request is not queued.
+    ///
+    /// A forwarded request waits too. Its sender already knows that the cluster has formed, so this node will learn it
+    /// soon.
     mutating func deferIfForming(_ request: ClientRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
         guard self.isForming, self.early.count < EarlyRequest.countMax else {
             return false
@@ -129,7 +135,7 @@ extension Node {
         return true
     }
 
-    /// Takes up what has waited for the founding or for a step of a change, and refuses what waited too long.
+    /// Runs the queued requests once the cluster has formed, and fails those that are past their deadline.
     mutating func answerEarly() {
         guard !self.early.isEmpty else { return }
         let waiting = self.early

@@ -40,7 +40,8 @@ extension Node {
         self.ringChange.state.participants.map { self.ringChange.whoActs(for: $0) }
     }
 
-    /// Whether the ring is changing, and `condition` holds for the numbers of owners before or after the change.
+    /// Whether the ring is changing, and `condition` holds for the partition's owner counts in the base or the next
+    /// ring.
     private func inEitherRing(_ partition: PartitionID, _ condition: (_ removed: Int, _ all: Int) -> Bool) -> Bool {
         guard let next = self.ringChange.nextRing else { return false }
         return [self.ringChange.baseRing, next].contains { ring in

@@ -3,10 +3,10 @@ import GyreMembership
 import GyreMessages
 import GyreRing
 
-/// An operator wants another N (docs/internals/ring.md). An owner proposes it at once, and from there it is a change
-/// like any other.
+/// Changing N at an operator's request (docs/internals/ring.md). An owner proposes the change immediately, and it then
+/// proceeds like any other ring change.
 extension Node {
-    /// What this node says for N in a handshake.
+    /// The value of N that this node sends in a handshake.
     package var handshakeReplicas: UInt8 {
         self.ringState.replicas == nil ? UInt8(self.options.quorum.replicas) : SettingsRefusal.replicasOfRing
     }
@@ -15,14 +15,15 @@ extension Node {
         ReplicasChange(to: count, from: self.options.quorum.replicas, state: state, members: self.membership.members)
     }
 
-    /// Why N cannot become `count` now, for a person.
+    /// The error message if N cannot be changed to `count` now; nil if it can.
     func objection(toReplicas count: Int) -> String? {
         self.change(toReplicas: count, of: self.ringChange.staged).objection(
             nodes: (self.wantedOwners ?? self.baseOwners).count,
             silent: self.baseOwners.map(\.node).filter { !self.isReachable($0) })
     }
 
-    /// Proposes `count` as soon as no member can go back to a program that does not know of it, and answers once that is on the disk.
+    /// Proposes `count` as the new N once no member can roll back to a version that does not support such changes.
+    /// Answers when the proposal is on disk.
     mutating func changeReplicas(to count: Int, _ target: ReplyTarget, timeout: TimeSpan) {
         if self.isNoMember { return self.answer(target, .failed(.notMember)) }
         let state = self.ringChange.state
@@ -30,7 +31,7 @@ extension Node {
         if let reason = self.objectionOfHold(to: .replicas) { return self.answer(target, .failed(.badRequest(reason))) }
         let request = ClientRequest.admin(.ring(.replicas(count)))
         guard self.rank(among: self.baseOwners) != nil else {
-            // Only an owner can be sure that no later version of the ring is decided.
+            // Forward to an owner, because only an owner can be sure that no later ring version has been decided.
             let owner = self.baseOwners.first { $0.node != self.me && self.isReachable($0.node) }
             guard target.mayForward, let owner else { return self.answer(target, .failed(.notMember)) }
             return self.pass(request, to: owner.node, target, timeout: timeout)
@@ -47,7 +48,7 @@ extension Node {
         self.keepRing(proposal)
     }
 
-    /// What this node was started with, for status: N may be another by now.
+    /// The N, R and W that this node was started with, for the status report. The ring's N may have changed since.
     var settingFigures: [(name: String, value: UInt64)] {
         let settings = self.options.quorum
         let all: [(Quorum.Given, String, Int)] = [

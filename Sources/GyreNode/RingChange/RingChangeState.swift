@@ -4,60 +4,61 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// The kept ring cannot be read although its checksum is right.
+/// The stored ring cannot be decoded, although its checksum is valid.
 package struct RingDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
     /// What is wrong with the bytes.
     package let reason: DecodeError
 
-    /// For a person.
+    /// The error message for the operator.
     package var description: String {
         "cannot read the stored ring (\(self.reason)); either a newer version of Gyre wrote it or this is a bug"
     }
 }
 
-/// How the ring is changed.
+/// Options for ring changes.
 package struct RingChangeOptions: Hashable, Sendable {
-    /// How long a wish must stand before the owner with the lowest identity proposes it, so that several go into one change.
+    /// How long the desired set of owners must be stable before the owner with the lowest ID proposes it. This combines
+    /// several membership changes into one ring change.
     package var settleDelay = TimeSpan.milliseconds(200)
-    /// How long other owners leave it to that one.
+    /// The additional delay for each further owner in ID order, so that normally only the first owner proposes.
     package var proposalDelay = TimeSpan.seconds(3)
-    /// How long the members of a new cluster must be the same before it has formed.
+    /// How long the founders of a new cluster must be unchanged before the first ring is proposed.
     package var formingDelay = TimeSpan.seconds(1)
-    /// How often one random peer is told the hash of what is known of the ring.
+    /// How often the hash of the ring state is sent to one random peer.
     package var gossipInterval = TimeSpan.seconds(1)
-    /// How often a node looks whether the owners are whom the members want.
+    /// How often a node checks whether the ring's owners still match the member records.
     package var lookInterval = TimeSpan.milliseconds(50)
     /// How often a node that does not know the ring asks for it.
     package var askInterval = TimeSpan.milliseconds(200)
-    /// Concurrent comparisons of each node that gains partitions.
+    /// The maximum number of concurrent comparisons on a node that gains partitions.
     package var fetchMax = 4
-    /// Partitions that are handed over at once.
+    /// The maximum number of partitions that are handed over concurrently.
     package var handoversMax = 2
-    /// Objects removed by one request to the disk.
+    /// The maximum number of objects removed by one disk request.
     package var removeMax = 128
 
-    /// Each removal of a page is followed by a rest so many times as long, on a node that clients come to.
+    /// On a node that serves clients, the pause after removing a page, as a multiple of the time that the removal took.
     package var removeRest = 3
-    /// Keys a second that a node fetches, where it alone gains what changes hands: with more, clients wait longer. For two processors.
+    /// Keys per second that a node fetches when it is the only one that gains partitions. A higher rate increases
+    /// client latency. The default is for two processors.
     package var fetchRate = 2 * Self.fetchRatePerProcessor
     /// Keys per second that each node fetches when several gain partitions. Such nodes usually serve clients too.
     package var fetchRateOfSeveral = 2 * Self.fetchRateOfSeveralPerProcessor
     private static let fetchRatePerProcessor = 28_500
     private static let fetchRateOfSeveralPerProcessor = 10_000
 
-    /// Sets the two rates for a node with so many processors, 1 or more.
+    /// Scales both fetch rates to the node's number of processors.
     package mutating func suit(processors: Int) {
         self.fetchRate = Self.fetchRatePerProcessor * max(1, processors)
         self.fetchRateOfSeveral = Self.fetchRateOfSeveralPerProcessor * max(1, processors)
     }
 
-    /// The defaults.
     package init() {}
 }
 
-/// What a node gains in a change, and of whom it does not have it yet.
+/// This node's progress in fetching the partitions that it gains in a ring change.
 struct RingSync {
-    /// What the comparisons were planned for: when it is no longer so, they are planned anew.
+    /// The state on which the comparisons are based. They are planned again when it changes.
     struct Plan: Equatable {
         let version: UInt64
         let from: UInt64
@@ -68,21 +69,21 @@ struct RingSync {
     }
 
     let plan: Plan
-    /// What the comparisons run for.
+    /// The purpose that identifies this plan's comparisons.
     let purpose: ExchangePurpose
-    /// By partition: the nodes that it has not been compared with yet; nil once it is complete.
+    /// For each partition, the nodes that it has yet to be compared with. A complete partition has no entry.
     var waiting: [Int: [NodeID]]
-    /// Partitions that were compared with one owner at least.
+    /// The partitions that have been compared with at least one owner.
     var begun: Set<Int> = []
-    /// Keys a second that may come.
+    /// The fetch rate limit, in keys per second.
     private(set) var rate = 1
-    /// No page is asked for before this.
+    /// The earliest time for requesting the next page.
     private(set) var nextPage = Instant.start
-    /// Partitions gained.
+    /// The number of partitions gained.
     var gained = 0
-    /// Comparisons that there are in all.
+    /// The total number of planned comparisons.
     var planned = 0
-    /// What came so far, in comparisons that are over.
+    /// The bytes and keys transferred by the comparisons that have finished.
     var bytes: UInt64 = 0
     var keys: UInt64 = 0
     let began: Instant
@@ -92,7 +93,8 @@ struct RingSync {
         self.rate = max(1, share < TransferPace.aloneShareLeast ? options.fetchRateOfSeveral : options.fetchRate)
     }
 
-    /// A page of `keys` is asked for; fewer than none when it brought less than was thought. Who was late may make up for a moment.
+    /// Charges a page of `keys` keys against the rate limit. A negative count refunds a page that was smaller than
+    /// expected. Up to 50 ms of unused time carries over.
     mutating func charge(keys: Int, at now: Instant) {
         let second = TimeSpan.seconds(1).nanoseconds
         let from = max(self.nextPage, now.advanced(by: .milliseconds(-50)))
@@ -101,13 +103,13 @@ struct RingSync {
 }
 
 extension Now {
-    /// The middle between now and `deadline`.
+    /// The time halfway between now and `deadline`.
     func halfWay(to deadline: Instant) -> Instant {
         self.instant.advanced(by: deadline.since(self.instant) / 2)
     }
 
-    /// The end of a rest `times` as long as what began at `began` took until now, a second at most: what took long was held up
-    /// by something else.
+    /// The end of a pause that lasts `times` as long as the work since `began`. The pause is capped at one second,
+    /// because work that took longer was delayed by something else.
     func rest(_ times: Int, since began: Instant) -> Instant {
         let most = TimeSpan.seconds(1).nanoseconds
         let worked = min(self.instant.since(began).nanoseconds, most)
@@ -115,88 +117,90 @@ extension Now {
     }
 }
 
-/// A partition that this node holds something of and does not own.
+/// The handover of a partition that this node stores but does not own.
 struct Handover {
     let partition: Int
-    /// The owners that are not known to hold all of it.
+    /// The owners that are not yet known to have all of its records.
     var waiting: [NodeID]
-    /// Whether a comparison goes on.
+    /// Whether a comparison is in flight.
     var isComparing = false
-    /// Whether something here changed since the comparisons began; then they begin again.
+    /// Whether the local copy has changed since the comparisons began. If so, they start again.
     var isSpoilt = false
     /// Whether the disk is listing or removing objects.
     var isRemoving = false
-    /// When the disk was asked for the page that is being removed.
+    /// When the page that is being removed was requested from the disk.
     var pageAt = Instant.start
-    /// Removal goes on behind this object; what was removed leaves marks on the disk, which a listing would have to step over.
+    /// Removal continues after this object. Listing from the start would have to skip the storage engine's deletion
+    /// markers.
     var removedUpTo: ObjectName?
-    /// The owners that it is about: those of this generation.
+    /// The ring generation whose owners receive the partition.
     let generation: UInt64
-    /// After a comparison failed, or while removal rests: not before this.
+    /// The earliest time to continue, after a failed comparison or during a pause in the removal.
     var retryAt = Instant.start
 }
 
-/// All that a node keeps about the ring and its changes. A value inside the node.
+/// A node's state for the ring and its changes.
 struct RingChangeState {
-    /// Who acts for an identity that is gone.
+    /// Maps the ID of a replaced node to the ID of its replacement.
     struct Substitute: Equatable {
         let old: NodeID
         let new: NodeID
     }
 
-    /// In force, and on the disk.
+    /// The ring state that is on disk and in force.
     var state: RingState
-    /// What the disk will hold when it has done all it was asked.
+    /// The ring state that will be on disk once all pending writes have completed.
     var staged: RingState
-    /// States on their way to the disk.
+    /// The number of ring states that are being written to disk.
     var keepsInFlight = 0
-    /// While the version is 0: whether the owners may be taken from the member records. A node that comes to a cluster must not,
-    /// because that cluster has a ring.
+    /// Whether the owners may be derived from the member records while the ring version is 0. A node that joins an
+    /// existing cluster must not do that, because the cluster already has a ring.
     var isConfirmed = false
-    /// Counts the changes of whom reads and writes ask.
+    /// Incremented whenever the rings that reads and writes use change.
     var generation: UInt64 = 1
-    /// Whether everybody connected is to be told.
+    /// Whether the ring state must be sent to all connected peers.
     var isNews = false
     var gossipAt = Instant.start
     var askAt = Instant.start
-    /// No look before this; who was wanted when last looked, and since when.
+    /// When the desired owners are checked next. `pendingOwners` is the result of the last check, which has been
+    /// unchanged since `pendingSince`.
     var lookAt = Instant.start
     var pendingOwners: [RingMember] = []
     var pendingSince = Instant.start
-    /// The rings of `state`, substitutes included.
+    /// The rings of `state`, with the substitutes applied.
     var baseRing: Ring
     var nextRing: Ring?
-    /// N, R and W of the rings in force; nil while they are the settings of this node.
+    /// N, R and W of the rings in force; nil while this node's own settings apply.
     var quorums: Quorums?
-    /// Members that are banned, sorted, and identities that another one acts for, sorted by the old one.
+    /// The removed members, sorted. `substitutes` has the replaced nodes, sorted by their old ID.
     var banned: [NodeID] = []
     var substitutes: [Substitute] = []
     var sync: RingSync?
     var syncNumber: UInt64 = 0
-    /// Partitions on their way out, sorted.
+    /// The partitions that are being handed over.
     var handovers: [Handover] = []
-    /// Where the next partition to hand over is looked for, and how many in a row held nothing foreign.
+    /// The next partition to check for a handover. `cleanCount` counts the consecutive partitions that needed none.
     var handoverCursor = 0
     var cleanCount = 0
-    /// When a node that has handed over everything says so again, and when one that is banned ends.
+    /// When a leaving or removed node next announces its removal.
     var farewellAt = Instant.start
-    /// Whether this node, which leaves, has handed over everything.
+    /// Whether this node is leaving and has handed over everything.
     var isEmptied = false
-    /// Whether it serves clients all the same, until it is told that they were answered.
+    /// Whether a leaving node keeps serving until it is told that its clients have been answered.
     var waitsForClients = false
-    /// Whether this node, which is about to say that it is gone, begins nothing for clients any more.
+    /// Whether this node rejects new client requests, because it is about to announce its removal.
     var isClosed = false
     var endAt: Instant?
-    /// By peer, since it was connected: the newest version that it said is in force with it.
+    /// The ring version that each peer has last reported as in force on its current connection.
     var versions: [NodeID: UInt64] = [:]
-    /// About a dead node whose name this one has.
+    /// The state for taking over from a dead node that has this node's name.
     var takeover = Takeover()
-    /// Once banned: who said that it knows of the ban, and when first, without a break of the connection since.
+    /// After this node's removal, when each peer first confirmed the removal on its current connection.
     var witnesses: [NodeID: Instant] = [:]
     /// The witnesses that still knew of the removal a while later, and so have had time to store it.
     var confirmedWitnesses: Set<NodeID> = []
 
-    /// What the disk remembers.
+    /// Restores the state from the stored ring document, if there is one.
     init(document: ByteBuffer?, ring: Ring) throws(RingDocumentError) {
         self.baseRing = ring
         var state = RingState()
@@ -223,10 +227,10 @@ struct RingChangeState {
         self.quorums = nil
     }
 
-    /// Whether `node` is banned; costs nothing as long as nobody is.
+    /// Whether `node` has been removed from the cluster. This is cheap while no member is removed.
     func isBanned(_ node: NodeID) -> Bool { !self.banned.isEmpty && self.banned.contains(node) }
 
-    /// Who acts for `node` today: itself, or at the end of the chain the node that took its place.
+    /// The node that currently acts for `node`: the last one in its chain of replacements, or `node` itself.
     func whoActs(for node: NodeID) -> NodeID {
         if self.substitutes.isEmpty { return node }
         var acting = node
@@ -237,7 +241,7 @@ struct RingChangeState {
         return acting
     }
 
-    /// `members` with whoever acts for each today.
+    /// `members`, with each replaced node mapped to its current replacement.
     func acting(_ members: [RingMember]) -> [RingMember] {
         if self.substitutes.isEmpty { return members }
         return members.map { member in
@@ -246,14 +250,14 @@ struct RingChangeState {
         }
     }
 
-    /// Whether everybody has come as far as `stage` with the change of `state`: the word of an identity stands for whoever acts for it,
-    /// and nobody waits for one that is banned.
+    /// Whether all participants in the change of `state` have reached `stage`. A node's acknowledgment also counts for
+    /// its replacement, and removed nodes are ignored.
     func hasReached(_ stage: RingStage, _ state: RingState) -> Bool {
         guard state.next != nil else { return false }
         return self.laggards(stage, state).isEmpty
     }
 
-    /// Whom a change still waits for.
+    /// The participants that have not reached `stage`.
     func laggards(_ stage: RingStage, _ state: RingState) -> [NodeID] {
         guard state.next != nil else { return [] }
         var late: [NodeID] = []
@@ -272,7 +276,7 @@ struct RingChangeState {
         return late
     }
 
-    /// Notes that something of a partition on its way out changed.
+    /// Records that a partition has changed locally, so that its handover must start again.
     mutating func spoilHandover(of partition: Int) {
         guard let index = self.handovers.firstIndex(where: { $0.partition == partition }) else { return }
         self.handovers[index].isSpoilt = true

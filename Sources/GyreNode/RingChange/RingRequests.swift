@@ -5,9 +5,9 @@ import GyreMessages
 import GyreRing
 import NIOCore
 
-/// What operators ask of the ring.
+/// Operator requests about the ring.
 extension Node {
-    /// Does what is asked here, hands it to the node that it is about, or says why it cannot be done.
+    /// Executes a ring request, forwards it to the node that it concerns, or rejects it with a reason.
     mutating func onRingRequest(_ request: RingRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         if let subject = request.subject, subject != self.me {
             return self.pass(request, to: subject, target, timeout: timeout)
@@ -19,7 +19,7 @@ extension Node {
         case .report: break
         case .replicas(let count): return self.changeReplicas(to: count, target, timeout: timeout)
         case .join:
-            // A node that has the place of another keeps it.
+            // A node that already has a position in the ring, such as that of a replaced node, keeps it.
             if !self.baseOwners.contains(where: { $0.node == self.me }) {
                 self.withMembership { membership, _, out in membership.stopWaiting(into: &out) }
             }
@@ -35,7 +35,8 @@ extension Node {
             self.visit(.placeAsked)
             let place = self.place(of: old) ?? old
             self.withMembership { membership, _, out in membership.takePlace(place, into: &out) }
-            // Whoever is asked next to leave, or proposes a ring without the old node, must know who waits for its place.
+            // Announce it now. A node that is next asked to leave, or that proposes a ring without the old node, must
+            // know who waits for the position.
             for node in self.peers.connected { self.send(node, .membership(.state([self.membership.me]))) }
         }
         self.answer(target, .ring(self.ringReport()))
@@ -55,7 +56,7 @@ extension Node {
 
     private func place(of owner: NodeID) -> NodeID? { self.baseOwners.first { $0.node == owner }?.place }
 
-    /// Whether a node that can be reached waits for the place of `owner`.
+    /// Whether a reachable node is waiting to take the ring position of `owner`.
     private func hasSuccessor(_ owner: NodeID) -> Bool {
         guard let place = self.place(of: owner) else { return false }
         return self.membership.members.contains {
@@ -65,21 +66,22 @@ extension Node {
 
     func nameOf(_ node: NodeID) -> String { self.membership.record(of: node)?.name ?? node.description }
 
-    /// What commands take for a member: its name, or its NodeID where several have that name.
+    /// How a command line refers to a member: by its name, or by its node ID if the name is ambiguous.
     private func argument(for node: NodeID) -> String {
         let name = self.nameOf(node)
         let isUnique = self.membership.members.count { $0.name == name && $0.state != .removed } == 1
         return isUnique ? name : node.description
     }
 
-    /// How another node is started.
+    /// The command that starts another node, for error messages.
     private var start: String { Self.start(seed: self.membership.me) }
 
     private static func start(seed: MemberRecord) -> String {
         "gyre serve --name NAME --data DIR --listen HOST:PORT --seed \(seed.address)"
     }
 
-    /// Refuses to `verb` an owner where fewer nodes than replicas would be left, those counted that have no share yet.
+    /// The error message for `gyre leave` or `gyre remove` (`verb`) if fewer than N nodes would remain; otherwise nil.
+    /// Joining nodes count as remaining.
     private func tooFew(without node: NodeID, _ owners: [RingMember], _ verb: String) -> String? {
         let left = owners.count { owner in
             owner.node != node && self.membership.record(of: owner.node)?.state != .leaving
@@ -208,7 +210,7 @@ extension Node {
             ?? self.tooFew(without: node, owners, "remove")
     }
 
-    /// Whom the change that goes on waits for at its present stage.
+    /// The nodes that the current ring change is waiting for at its present stage.
     package var ringWaitsFor: [NodeID] {
         for stage in RingStage.allCases {
             let late = self.ringChange.laggards(stage, self.ringChange.state)
@@ -219,7 +221,7 @@ extension Node {
         return []
     }
 
-    /// The ring as this node knows it, and what moves.
+    /// The ring state and the progress of this node's transfers.
     func ringReport() -> RingReport {
         var report = RingReport(state: self.ringChange.state, waitsFor: self.ringWaitsFor)
         if let sync = self.ringChange.sync {
@@ -234,7 +236,8 @@ extension Node {
         return report
     }
 
-    /// A member as status shows it: one that wants a share of the ring and has none yet is joining.
+    /// A member's record as the status report shows it. A normal member that owns no partitions yet is shown as
+    /// joining.
     func shown(_ record: MemberRecord) -> MemberRecord {
         guard record.state == .normal,
             !self.isFormed || !self.baseOwners.contains(where: { $0.node == record.node })
@@ -244,7 +247,7 @@ extension Node {
         return shown
     }
 
-    /// What moves to and from this node, for status.
+    /// The status counters for ring changes and partition transfers.
     func transferFigures() -> [(name: String, value: UInt64)] {
         let report = self.ringReport()
         return [
@@ -257,7 +260,7 @@ extension Node {
         ] + self.deadFigures() + self.settingFigures
     }
 
-    /// Partitions that this node holds something of and does not own; looks at all of them.
+    /// The number of partitions that this node stores but does not own. This visits every partition.
     private var foreignPartitions: Int {
         guard self.ringChange.state.version > 0, !self.ring.members.isEmpty else { return 0 }
         return (0..<self.options.partitionCount).count { index in

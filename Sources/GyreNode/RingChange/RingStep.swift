@@ -1,28 +1,28 @@
-/// The points of a change of the ring at which something would be left half done if the node ended there.
+/// The points in a ring change at which a crash would leave work half done.
 ///
-/// The node says when it passes one. The server ignores that; the simulator ends nodes at these points, and a test shows that it
-/// reached each of them.
+/// The node reports each point that it passes. The server ignores these reports. The simulator crashes nodes at these
+/// points, and a test verifies that it reaches each of them.
 package enum RingStep: String, Hashable, Sendable, CaseIterable {
-    // How a cluster begins, and how a ring is heard of.
+    // Forming a cluster, and learning of a ring.
     case clusterFormed, foundingProposed, foundingKept, newerRingLearned, newerRingKept, proposalsUnited
 
     // A change is proposed.
     case changeProposed, proposalLearned, proposalKept
 
-    // Everybody writes to both rings.
+    // All nodes write to both rings.
     case knowsMarking, knowsKept, everybodyKnows
     case writeToBothBegun, writeToBothOwnDisk, writeToBothAnswered, standInForNewOwner
     case foreignRequestRefused, requestSentElsewhere
 
-    // Whoever gains something fetches it.
+    // Nodes fetch the partitions that they gain.
     case syncPlanned, syncPlannedEmpty, comparisonBegun, comparisonPostponed, rootAsked, keysAsked
     case recordsAsked, objectsAsked, recordsFetched, recordMerged, comparisonDone, comparisonFailed, partitionSynced
     case syncedMarking, syncedKept, everybodySynced
 
-    // Reads move, then writes.
+    // Reads move to the next ring, and then writes.
     case readsMoved, movedMarking, movedKept, everybodyMoved, changeCommitted, commitKept
 
-    // What is owned no longer is handed over and removed.
+    // Partitions that are no longer owned are handed over and removed.
     case foreignPartitionFound, handoverBegun, handoverRecordsRead, handoverRecordsSent, handoverRecordsMerged
     case handoverCompared, handoverFailed, handoverSpoilt, handoverVerified, removalListed, removalAsked, removalDone
     case partitionHandedOver

@@ -1,12 +1,12 @@
 import GyreBase
 import GyreRing
 
-/// What happens when a state of the ring comes into force, told step by step.
+/// Reporting of `RingStep`s, at which the simulator can crash a node.
 extension Node {
-    /// Says that a point was passed.
+    /// Reports that the node has passed `step`.
     mutating func visit(_ step: RingStep) { self.effects.append(.visit(step)) }
 
-    /// Says which word is about to be given.
+    /// Reports that the node is about to acknowledge `stage`.
     mutating func visitMark(_ stage: RingStage) {
         switch stage {
         case .knows: self.visit(.knowsMarking)
@@ -15,7 +15,7 @@ extension Node {
         }
     }
 
-    /// Says what is different with the state that the disk has now.
+    /// Reports the steps between the previous ring state and the one that has just been stored.
     mutating func visitKept(_ before: RingState, _ state: RingState) {
         if state.version > before.version { return self.visitVersion(before, state) }
         if before.next == nil, state.next != nil {

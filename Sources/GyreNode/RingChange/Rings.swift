@@ -5,23 +5,23 @@ package import GyreRing
 import GyreStorage
 import NIOCore
 
-/// The ring as it is and as it changes (docs/internals/ring.md).
+/// The current ring, and the protocol that changes it (docs/internals/ring.md).
 ///
-/// What a node says about itself is on its disk before anybody hears it, so that no crash takes a word back. The ring in
-/// force changes only with what is on the disk.
+/// A node stores its acknowledgment before it announces it, so a crash never revokes one. A ring state comes into force
+/// only after it is on disk.
 extension Node {
-    /// What is known of the ring and its change.
+    /// The ring state that is in force, including any change in progress.
     package var ringState: RingState { self.ringChange.state }
 
-    /// Whether a change is known that is not over.
+    /// Whether a ring change is in progress.
     package var isRingChanging: Bool { self.ringChange.state.next != nil }
 
-    /// Whether a node that asks may be sure that nothing is changing, and the cluster has formed.
+    /// Whether the cluster has formed, and no ring change is in progress or needed.
     package var isRingSettled: Bool {
         self.ringState.version > 0 && self.ringState.next == nil && self.wantedOwners == nil
     }
 
-    /// Whether this node holds nothing any more of partitions that it does not own.
+    /// Whether this node no longer stores any partition that it does not own.
     package var hasHandedOver: Bool {
         self.ringChange.handovers.isEmpty && self.ringChange.cleanCount >= self.options.partitionCount
     }
@@ -29,16 +29,16 @@ extension Node {
     /// Whether this node was removed from the cluster.
     var isBanned: Bool { self.membership.me.state == .removed }
 
-    /// Whether this node wanted to leave and owns nothing any more.
+    /// Whether this node is leaving and no longer owns any partitions.
     var isOut: Bool {
         self.membership.me.state == .leaving && self.ringChange.state.version > 0
             && !self.baseOwners.contains { $0.node == self.me }
     }
 
-    /// The owners of today, each as whoever acts for it.
+    /// The current owners, with each replaced node mapped to its replacement.
     package var ringOwners: [RingMember] { self.baseOwners }
 
-    /// Whether neither ring gives this node the partition of `token`.
+    /// Whether this node owns the partition of `token` in neither ring.
     func isForeign(_ token: Token) -> Bool {
         guard self.ringChange.state.version > 0, !self.ring.members.isEmpty else { return false }
         let partition = self.ring.partition(of: token)
@@ -46,7 +46,7 @@ extension Node {
         return !(self.otherRing?.owners(of: partition).contains(self.me) ?? false)
     }
 
-    /// The owners of a partition in both rings, each once.
+    /// The owners of a token's partition in both rings, without duplicates.
     func allOwners(of token: Token) -> [NodeID] {
         let partition = self.ring.partition(of: token)
         var owners = Array(self.ring.owners(of: partition))
@@ -57,7 +57,7 @@ extension Node {
 
     // MARK: - The rings in force
 
-    /// Somebody owns ranges that did not, or no longer, or was banned, or took the place of another.
+    /// Updates the rings after a member has joined, left, been removed or replaced another.
     mutating func onMembersChanged() {
         let members = self.membership.members
         let bannedBefore = self.ringChange.banned
@@ -69,20 +69,20 @@ extension Node {
         self.rebuildRings()
     }
 
-    /// The owners of today, from the ring or, while the cluster forms, from the member records.
+    /// The current owners, from the ring state or, while the cluster forms, from the member records.
     var baseOwners: [RingMember] {
         let state = self.ringChange.state
         if state.version > 0 { return self.ringChange.acting(state.base) }
         guard self.ringChange.isConfirmed else { return [] }
-        // Who comes once all initial members know each other is none: it is given its share when the cluster has formed.
+        // A node that arrives after the founders have agreed is not a founder. It joins once the cluster has formed.
         if let initialMembers = state.next, self.isFormationAgreed { return self.ringChange.acting(initialMembers) }
         return self.formingOwners
     }
 
-    /// Computes both rings anew and says which of them reads go to.
+    /// Recomputes both rings, and chooses the one that reads use.
     mutating func rebuildRings() {
         let state = self.ringChange.state
-        // Members were validated when they came in, so a ring cannot refuse them; if it does, the old ring stands.
+        // Members were validated on arrival, so building a ring should not fail. If it does, keep the old ring.
         let settings = self.options.quorum
         guard let options = try? state.options(partitionCount: self.options.partitionCount, setting: settings.replicas),
             let base = self.ring(of: self.baseOwners, options.base, known: self.ringChange.baseRing)
@@ -100,7 +100,7 @@ extension Node {
             reads = next
             other = base
         }
-        // Where both place everything alike there is one ring.
+        // If both rings have the same placement, one is enough.
         if other?.hash == reads.hash { other = nil }
         if state.replicas != nil {
             self.ringChange.quorums = Quorums(
@@ -124,9 +124,9 @@ extension Node {
         return try? Ring(members: owners, options: options)
     }
 
-    // MARK: - Hearing and telling
+    // MARK: - Exchanging ring states
 
-    /// Another node says something about the ring.
+    /// Handles a ring message from another node.
     mutating func onRing(from node: NodeID, _ message: RingMessage) {
         switch message {
         case .digest(let hash):
@@ -149,10 +149,11 @@ extension Node {
         }
     }
 
-    /// Merges a state and stores the result.
+    /// Merges a ring state and stores the result.
     ///
-    /// The node that makes a mark or a proposal announces it to all peers. If the peers relayed it too, a change would
-    /// cost n³ messages. A new version is always announced, because a leaving node waits to hear it from every peer.
+    /// The node that makes an acknowledgment or a proposal announces it to all peers. If the peers relayed it too, a
+    /// change would cost n³ messages. A new version is always announced, because a leaving node waits to hear it from
+    /// every peer.
     ///
     /// - Parameter isOwn: whether `theirs` is a proposal of this node.
     mutating func learn(_ theirs: RingState, isOwn: Bool = false) {
@@ -180,7 +181,7 @@ extension Node {
         self.store(.keep(tag, document: .ring, state.document))
     }
 
-    /// The disk has answered about the ring.
+    /// Handles the disk's reply to a request for the ring state or a handover.
     mutating func onRingWork(_ work: RingWork, _ outcome: StorageOutcome) {
         switch work {
         case .kept(let state, let isNews): self.onRingKept(state, isNews: isNews)
@@ -204,11 +205,11 @@ extension Node {
         self.noteMetOwners()
     }
 
-    /// Applies the stored ring at the start. It restores the cluster ID if `identity.json` was lost.
+    /// Applies the stored ring at startup. This restores the cluster ID if `identity.json` was lost.
     mutating func resumeInRing() {
         let state = self.ringChange.state
         self.adoptClusterID(of: state)
-        // A founder that has the ID may not found again, but it completes this founding.
+        // A founder that has the cluster ID may not form another cluster, but it completes this formation.
         if state.version == 0, self.clusterID != nil, state.nextClusterID == self.clusterID {
             self.ringChange.isConfirmed = true
         }
@@ -217,12 +218,12 @@ extension Node {
         }
     }
 
-    /// Tells a peer what is known and on the disk.
+    /// Sends the stored ring state to a peer.
     mutating func tellRing(to node: NodeID, wantsRest: Bool) {
         self.send(node, .ring(.state(self.ringChange.state, wantsRest: wantsRest)))
     }
 
-    /// All that time brings about for the ring.
+    /// Advances ring gossip, ring changes, handovers and leaving. Called on every tick.
     mutating func continueRing(random: inout SeededRandom) {
         if self.isBanned {
             self.answerEarly()
@@ -257,9 +258,9 @@ extension Node {
         }
     }
 
-    // MARK: - A change
+    // MARK: - Stages of a change
 
-    /// Says how far this node has come, and ends the change when everybody has moved.
+    /// Acknowledges the next stage if this node is ready, and commits the change once all participants have moved.
     private mutating func continueChange() {
         let state = self.ringChange.state
         guard let next = state.next, self.ringChange.staged == state else { return }
@@ -288,7 +289,8 @@ extension Node {
         self.keepRing(marked)
     }
 
-    /// Whether everything is over that this node began when it knew less, and nothing is on its way out.
+    /// Whether this node may acknowledge a stage. Its operations under earlier rings must have ended, and no handover
+    /// may be removing objects.
     private func mayMark(_ next: [RingMember]) -> Bool {
         if self.ringChange.handovers.contains(where: \.isRemoving) { return false }
         if self.ringChange.state.version == 0, !self.isFormationAgreed {
@@ -300,9 +302,9 @@ extension Node {
         return !self.usesEarlierRing
     }
 
-    // MARK: - Wishes
+    // MARK: - Proposing changes
 
-    /// Who should own ranges and how, where that is not what is; nil when all is as it should be.
+    /// The owners that the member records call for; nil if the ring already matches them.
     var wantedOwners: [RingMember]? {
         let base = self.baseOwners
         let known = Dictionary(base.map { ($0.node, $0.place) }, uniquingKeysWith: { first, _ in first })
@@ -313,14 +315,14 @@ extension Node {
             if let place = known[record.node] {
                 wanted.append(RingMember(node: record.node, place: place, weight: record.weight, zone: record.zone))
             } else if self.isReachable(record.node), !record.isHeld {
-                // A node that is not there yet must not hold everybody up.
-                // A lost disk comes back in its old place, unless somebody else has been given that meanwhile.
+                // Only reachable nodes are added, so that an absent one cannot block the change. A node that lost its
+                // disk returns to its old position, unless another node has taken it.
                 let isGiven = place != record.node && given.contains(place)
                 let own = record.placeTaken ?? (isGiven ? record.node : place)
                 newcomers.append(RingMember(node: record.node, place: own, weight: record.weight, zone: record.zone))
             }
         }
-        // Whoever wants the place of another waits until that one goes.
+        // A node that wants another node's position waits until that node is gone.
         var taken = Set(wanted.map(\.place))
         for member in newcomers where taken.insert(member.place).inserted { wanted.append(member) }
         wanted.sort { $0.place < $1.place }
@@ -332,11 +334,11 @@ extension Node {
         let state = self.ringChange.state
         guard self.ringChange.staged == state, !self.draining else { return }
         if state.version == 0 { return self.continueForming(random: &random) }
-        // With a thousand members a look costs more than a tick has.
+        // With a thousand members, this check is too expensive to run on every tick.
         guard self.now.instant >= self.ringChange.lookAt else { return }
         self.ringChange.lookAt = self.now.instant.advanced(by: self.options.ringChange.lookInterval)
         let needsID = state.clusterID == nil && self.knowsAllOwners && self.tryToAdopt(.clusterIdentity)
-        // A cluster from before IDs gets one by a change that leaves its owners as they are.
+        // A cluster that predates cluster IDs gets one through a change that keeps its owners.
         guard state.next == nil, let wanted = self.wantedOwners ?? (needsID ? state.base : nil) else {
             self.ringChange.pendingOwners = []
             return
@@ -348,7 +350,7 @@ extension Node {
         self.keepRing(proposal)
     }
 
-    /// This node's place among `owners` when all of them can be reached; nil when one cannot, and when it is none.
+    /// This node's index among `owners`, sorted by ID; nil if it is not an owner or if any owner is unreachable.
     func rank(among owners: [RingMember]) -> Int? {
         let acting = owners.map(\.node).filter { !self.ringChange.isBanned($0) }.sorted()
         guard acting.allSatisfy({ self.isReachable($0) }) else { return nil }

@@ -4,29 +4,29 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// What a node knows about a dead one whose name it has, while it has no share of the ring itself.
+/// What a node without partitions knows about a dead owner that has the same name.
 struct Takeover {
-    /// The tag of the question to other owners; no operation has it.
+    /// The tag of the status requests to the other owners. No operation uses this tag.
     static let tag: UInt64 = 0
-    /// How often they are asked, and how often this node looks whether it should.
+    /// How often the other owners are asked. `lookInterval` is how often the conditions for a takeover are checked.
     private static let askInterval = TimeSpan.seconds(5)
     private static let lookInterval = TimeSpan.milliseconds(200)
 
     /// The dead node.
     private var old: NodeID?
-    /// By other owner: since when it holds that node dead, by this node's clock.
+    /// Since when each other owner has considered that node dead, by the local clock.
     private var deadSince: [NodeID: Instant] = [:]
     private var lookAt = Instant.start
     private var askAt = Instant.start
 
-    /// Whether it is time to look.
+    /// Whether a check is due. If so, the next one is scheduled.
     mutating func isDue(at now: Instant) -> Bool {
         guard now >= self.lookAt else { return false }
         self.lookAt = now.advanced(by: Self.lookInterval)
         return true
     }
 
-    /// Whether the others are to be asked about `old`; what was known of another one is forgotten.
+    /// Whether it is time to ask the other owners about `old`. Reports about a different node are discarded.
     mutating func mustAsk(about old: NodeID?, at now: Instant) -> Bool {
         if old != self.old { self = Takeover(old: old, lookAt: self.lookAt) }
         guard old != nil, now >= self.askAt else { return false }
@@ -34,12 +34,12 @@ struct Takeover {
         return true
     }
 
-    /// Another owner has told for how long it holds the node dead; nil when it does not.
+    /// Records how long the owner `node` has considered the old node dead. `span` is nil if it does not.
     mutating func note(_ span: TimeSpan?, from node: NodeID, at now: Instant) {
         self.deadSince[node] = span.map { now.advanced(by: -$0) }
     }
 
-    /// Whether all of `owners` hold it dead for `span` or longer.
+    /// Whether all `owners` have considered the old node dead for at least `span`.
     func isDead(for span: TimeSpan, by owners: [NodeID], at now: Instant) -> Bool {
         owners.allSatisfy { owner in self.deadSince[owner].map { now.since($0) >= span } ?? false }
     }
@@ -52,14 +52,17 @@ struct Takeover {
     }
 }
 
-/// A new disk under the name of a dead node (docs/internals/ring.md): it has the place of the dead one once
-/// that has been dead for long enough, as if the store alone had been lost. If the old node comes back before the new
-/// disk is whole, it keeps its place. The place of a node that has the last copy of something is an operator's to give.
+/// Automatic replacement of a dead node by an empty node with the same name (docs/internals/ring.md).
+///
+/// Once the old node has been dead for long enough, the new node takes its ring position, as if only the store had been
+/// lost. If the old node returns before the rebuild ends, it keeps its position. Only an operator can replace a node
+/// that has the last copy of a partition.
 extension Node {
-    /// The counter of a status report that says for how many milliseconds a member has been dead; its NodeID follows.
+    /// The prefix of the status counter for the milliseconds that a member has been dead. The node ID follows the
+    /// prefix.
     private static let deadCounter = StatusReport.deadMilliseconds
 
-    /// Takes the place of a dead node of this name, or gives it back.
+    /// Takes the position of a dead node with this node's name, or gives it back if that node returns.
     mutating func continueTakeover() {
         guard self.ringChange.takeover.isDue(at: self.now.instant) else { return }
         if let old = self.membership.me.replaces {
@@ -77,16 +80,20 @@ extension Node {
             self.membership.deadTime(of: old, at: self.now.instant) ?? .zero >= span
                 || self.ringChange.takeover.isDead(for: span, by: others, at: self.now.instant)
         else { return }
-        // A disk that is filled from nobody is whole at once, and would ban the only one that has the keys.
+        // With no replica to copy, the rebuild would end at once and remove the only node that has the keys.
         guard self.lastCopies(of: old) == nil else { return }
-        // Noted on disk before anybody hears of it: a life that forgot it would speak for what it does not hold.
+        // Persist the takeover before announcing it. Otherwise, after a restart, the node would answer for data that it
+        // lacks.
         self.effects.append(.notePlace(of: old))
         self.repairs.beginRebuild()
         self.withMembership { membership, _, out in membership.takeOver(old, into: &out) }
     }
 
-    /// The dead owner that has this node's name, if this node may take its place: it owns nothing and waits for nothing else, and most
-    /// owners are there, so that this is no side of a partition that the old node is beyond; or the only other one.
+    /// The dead owner with this node's name, if this node may take its position.
+    ///
+    /// This node must own nothing, and must not be on hold or waiting for another position. A majority of the owners,
+    /// or the other one of two, must be reachable, so that this node is not merely on the small side of a network
+    /// partition.
     private var deadNamesake: NodeID? {
         let me = self.membership.me
         guard self.ringChange.state.version > 0, me.state == .normal, !me.isHeld, me.placeTaken == nil,
@@ -108,7 +115,7 @@ extension Node {
         self.withMembership { membership, _, out in membership.giveBackPlace(into: &out) }
     }
 
-    /// Another owner says for how long it has held members dead.
+    /// Reads from another owner's status report how long it has considered the old node dead.
     mutating func noteDead(_ response: ClientResponse, from node: NodeID) {
         guard case .status(let report) = response, let old = self.deadNamesake else { return }
         let counter = report.counters.first { $0.name == Self.deadCounter + old.description }
@@ -116,7 +123,7 @@ extension Node {
         self.ringChange.takeover.note(span, from: node, at: self.now.instant)
     }
 
-    /// For how long this node has held each dead member dead, for status.
+    /// The status counters for how long this node has considered each dead member dead.
     func deadFigures() -> [(name: String, value: UInt64)] {
         self.membership.members.compactMap { record in
             guard record.state != .removed, let span = self.membership.deadTime(of: record.node, at: self.now.instant)

@@ -6,13 +6,13 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Fetching what a change of the ring gives this node, and handing over what it takes.
+/// Fetching the partitions that this node gains in a ring change, and handing over those that it loses.
 ///
-/// A partition is fetched by comparing it with each of its owners of before, after everybody writes to both rings: what was
-/// acknowledged earlier is on their disks, and what comes later is written here as well. The objects that are here already are the
-/// progress: after a crash the comparisons begin again, and what is equal costs next to nothing.
+/// A partition is fetched by comparing it with each previous owner, after all nodes have begun to write to both rings.
+/// Earlier acknowledged writes are on those owners' disks, and later writes reach this node directly. No progress is
+/// stored. After a crash the comparisons begin again, which is cheap for data that is already equal.
 extension Node {
-    /// Whether all that the change gives this node is here.
+    /// Whether this node has fetched all partitions that it gains in the change.
     var isSynced: Bool {
         guard let sync = self.ringChange.sync, sync.plan == self.syncPlan else { return false }
         return sync.waiting.isEmpty
@@ -25,7 +25,7 @@ extension Node {
             banned: self.ringChange.banned, substitutes: self.ringChange.substitutes, leavers: self.awaitedLeavers)
     }
 
-    /// Plans the comparisons, once everybody knows, and anew when what they were planned for has changed.
+    /// Plans the comparisons once all participants have reached `knows`, and again whenever `syncPlan` changes.
     mutating func continueSync() {
         let state = self.ringChange.state
         guard state.next != nil, state.stage(of: self.me) == .knows, self.ringChange.hasReached(.knows, state),
@@ -46,7 +46,8 @@ extension Node {
             let partition = PartitionID(index: index)
             guard !base.members.isEmpty else { break }
             let before = base.owners(of: partition)
-            // With another N an owner that stays compares as well: a write that it has missed may be on owners that go, and that nobody replaces.
+            // When N changes, remaining owners compare too. A write that they missed may exist only on departing
+            // owners.
             let gaining = next.owners(of: partition).filter { state.nextReplicas != nil || !before.contains($0) }
             gainedByAll += gaining.count
             guard gaining.contains(self.me) else { continue }
@@ -82,27 +83,27 @@ extension Node {
         if sources.isEmpty { self.visit(.partitionSynced) }
     }
 
-    /// Whether a node that lost its disk is not whole yet: what it lacks may be what this node needs.
+    /// Whether a node that lost its disk is still rebuilding it. It may then lack records that this node needs.
     func isPeerRebuilding(_ node: NodeID) -> Bool {
         guard let old = self.membership.record(of: node)?.replaces else { return false }
         if let record = self.membership.record(of: old) { return record.state != .removed }
-        // It is banned when its replacement is whole, but nobody can ban an identity that went before anybody heard of it.
+        // The old ID is removed when the rebuild ends. An ID without a member record cannot be, so check the ring.
         return self.ringChange.state.base.contains { $0.node == old }
     }
 
     // MARK: - Handing over
 
-    /// Looks for partitions that are here and belong to others, and brings those that were found further.
+    /// Finds local partitions that belong to other nodes, and advances their handovers.
     mutating func continueHandovers() {
         let state = self.ringChange.state
         guard state.version > 0, self.options.trees.isOn, !self.ring.members.isEmpty, !self.draining else { return }
         guard state.next == nil, self.ringChange.staged == state else {
-            // The owners are about to be others.
+            // The owners are about to change.
             self.ringChange.handovers.removeAll { !$0.isRemoving }
             self.ringChange.cleanCount = 0
             return
         }
-        // Another node may own the place of one that lost its disk without any change of the ring.
+        // A lost disk's replacement changes the owners without a ring change, so compare generations.
         let generation = self.ringChange.generation
         self.ringChange.handovers.removeAll { $0.generation != generation && !$0.isRemoving }
         self.findForeignPartitions()
@@ -129,7 +130,7 @@ extension Node {
                 continue
             }
             self.ringChange.cleanCount = 0
-            // An owner that is banned leaves the ring with the next change; until then this copy is worth something.
+            // If an owner was removed, keep this copy until the next ring change has replaced that owner.
             guard owners.allSatisfy({ !self.ringChange.isBanned($0) }),
                 !self.ringChange.handovers.contains(where: { $0.partition == index })
             else { continue }
@@ -165,7 +166,7 @@ extension Node {
         self.ringChange.handovers[index].isComparing = true
     }
 
-    /// A comparison with an owner is over; all that is here is on its disk when nothing failed.
+    /// Records the end of a handover's comparison. If it succeeded, the owner has all local records on its disk.
     mutating func noteHandedOver(_ operation: ExchangeOperation, succeeded: Bool) {
         self.visit(succeeded ? .handoverCompared : .handoverFailed)
         guard
@@ -189,13 +190,14 @@ extension Node {
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
         range.after = self.ringChange.handovers[index].removedUpTo
         range.countMax = self.options.ringChange.removeMax
-        // In its place among the writes, so that whatever it shows was told of before it.
+        // Order the listing among the writes, so that every change that it shows has already been reported.
         range.isOrdered = true
         let tag = self.diskTag(.ring(.listForRemoval(partition: partition)))
         self.store(.list(tag, range))
     }
 
-    /// Where the removal of a partition goes on; nil when it must not, because something came in between.
+    /// The index of the handover that is removing a partition. If the ring or the local copy has changed, abandons the
+    /// handover and returns nil.
     private mutating func removal(of partition: Int) -> Int? {
         guard let index = self.ringChange.handovers.firstIndex(where: { $0.partition == partition && $0.isRemoving })
         else { return nil }
@@ -209,7 +211,7 @@ extension Node {
         return index
     }
 
-    /// The disk has listed a page of what is to be removed.
+    /// Handles a listed page of a handed-over partition, and removes its objects.
     mutating func onHandoverList(_ partition: Int, _ outcome: StorageOutcome) {
         guard let index = self.removal(of: partition) else { return }
         guard case .listed(let page) = outcome else {
@@ -220,7 +222,7 @@ extension Node {
         self.visit(.removalListed)
         if page.entries.isEmpty {
             guard self.ringChange.handovers[index].removedUpTo == nil else {
-                // Once more from the start, for what could not be removed or has come since.
+                // List again from the start, to find objects that could not be removed or have arrived since.
                 self.ringChange.handovers[index].removedUpTo = nil
                 return self.listForRemoval(index)
             }
@@ -259,13 +261,13 @@ extension Node {
 
     // MARK: - Leaving
 
-    /// Whether this node is about to be no member any more, or is none already.
+    /// Whether this node has been removed, or is leaving and has handed over everything.
     package var isDeparting: Bool { self.ringChange.isEmptied || self.isBanned }
 
-    /// While this is on, a node that leaves puts off its last step, from which on it refuses requests.
+    /// While `waits` is true, a leaving node delays its last step, after which it would refuse requests.
     package mutating func waitForClients(_ waits: Bool) { self.ringChange.waitsForClients = waits }
 
-    /// A node that wants to leave, owns nothing and holds nothing any more is removed by its own word.
+    /// Asks the peers to mark this leaving node as removed, once it owns and stores nothing.
     mutating func finishLeaving() {
         let state = self.ringChange.state
         guard self.membership.me.state == .leaving, state.version > 0, state.next == nil,
@@ -274,12 +276,12 @@ extension Node {
         else { return }
         self.ringChange.isEmptied = true
         guard !self.ringChange.waitsForClients else { return }
-        // Whom the others have banned gets no more answers from them, so what clients asked must be over before that.
+        // Peers do not answer a removed node, so all client requests must end first.
         self.ringChange.isClosed = true
         guard self.inFlight == 0, !self.hasWaitingClients, self.transactions.parts.isEmpty else { return }
         guard self.now.instant >= self.ringChange.farewellAt, !self.peers.connected.isEmpty else { return }
         self.ringChange.farewellAt = self.now.instant.advanced(by: .milliseconds(200))
-        // Whoever's disk is slow still asks this node for its part of a write, and would take the ban for a loss.
+        // A peer with a slow disk may still use the old ring, and would mistake the removal for a lost replica.
         let late = self.peers.connected.filter {
             !self.ringChange.isBanned($0) && self.ringChange.versions[$0, default: 0] < state.version
         }
@@ -287,7 +289,7 @@ extension Node {
             for node in late { self.tellRing(to: node, wantsRest: true) }
             return
         }
-        // The others ban it first: only what they have heard can no longer be forgotten.
+        // The peers record the removal first, because a removal known only to this node could be lost.
         self.visit(.leaverHandedOver)
         let owners = self.baseOwners.map(\.node).filter { !self.ringChange.isBanned($0) }
         guard self.buckets.isKept(by: owners) else {
@@ -305,16 +307,19 @@ extension Node {
         for node in self.peers.connected { self.send(node, .membership(.stateRequest([gone]))) }
     }
 
-    /// How long a witness must have known of the ban: longer than its disk should take to keep it, which nobody tells here.
+    /// How long a witness must have known of the removal. Witnesses do not report when they have stored it, so this
+    /// allows enough time for their disks.
     private static let keepingTime = TimeSpan.seconds(1)
-    /// How long a banned node waits for a witness, at most, after it might have ended.
+    /// The maximum time that a removed node delays its exit to wait for witnesses.
     private static let witnessTimeout = TimeSpan.seconds(60)
 
-    /// The most nodes dialled at once to tell them.
+    /// The maximum number of nodes that are dialed at once to tell them of the removal.
     private static let farewellDialsMax = 16
 
-    /// Another node says what it knows: if that is the ban, and still is a while later in the same life, nobody can forget it any more
-    /// by a crash of that one. Who is banned as well ends too, and is no witness.
+    /// Counts `node` as a witness if its message shows that it knows of this node's removal.
+    ///
+    /// A witness is confirmed if it still knows after `keepingTime` without a restart, because a crash can then no
+    /// longer erase the removal. A removed node is about to exit too, so it is not a witness.
     mutating func noteWitness(_ node: NodeID, _ message: MembershipMessage) {
         guard !self.ringChange.isBanned(node), case .state(let records) = message,
             records.contains(where: { $0.node == self.me && $0.state == .removed })
@@ -345,13 +350,13 @@ extension Node {
         }
         let isWitnessed = self.isRemovalConfirmed || self.now.instant >= end.advanced(by: Self.witnessTimeout)
         guard self.now.instant >= end, isWitnessed else {
-            // One peer that has heard may stop before it tells the others, or keeps it, and nobody else would ever know.
+            // Keep announcing the removal. A single peer could crash before it stores it or passes it on.
             guard self.now.instant >= self.ringChange.farewellAt else { return }
             self.ringChange.farewellAt = self.now.instant.advanced(by: .milliseconds(200))
             for node in self.peers.connected {
                 self.send(node, .membership(.stateRequest([self.membership.me])))
             }
-            // Whoever knows of the ban has no reason to look for this node.
+            // Peers that know of the removal no longer dial this node, so dial them.
             let missing = self.membership.members
                 .filter { $0.state != .removed && !self.peers.connected.contains($0.node) }
             for member in missing.prefix(Self.farewellDialsMax) { self.effects.append(.dial(member.address)) }
