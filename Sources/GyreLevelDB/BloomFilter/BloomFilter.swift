@@ -1,37 +1,38 @@
 import GyreBase
 
-/// A Bloom filter (Bloom 1970) over XXH3, in the bytes that LevelDB keeps in its tables; frozen under the name
+/// A Bloom filter (Bloom 1970) over XXH3, which LevelDB stores in its tables. The format is frozen under the name
 /// `gyre.bloom.xxh3.v1` (docs/internals/storage-format.md).
 ///
-/// Shape: bit array, then one byte with the number of probes. One 64-bit hash a key; each probe multiplies it by an odd
-/// constant and takes the upper half, so that probes behave as if independent even in filters of a few hundred bits,
-/// where double hashing (Kirsch and Mitzenmacher 2006) does not. Pure functions; safe from any thread.
+/// A filter is a bit array followed by one byte with the number of probes. Each key is hashed once, to 64 bits. Each
+/// probe multiplies the hash by an odd constant and takes the upper half. The probes then behave as if independent even
+/// in filters of a few hundred bits, unlike double hashing (Kirsch and Mitzenmacher 2006).
 ///
-/// A layout that is blocked by cache line would gain nothing, because a whole filter is smaller than a cache line.
+/// A layout that is blocked by cache line would gain nothing, because a whole filter is smaller than a cache line. All
+/// functions are pure and thread-safe.
 package enum BloomFilter {
-    /// On disk, beside every filter; a change of the format needs another name.
+    /// The name that is stored with every filter. A change of the format requires a new name.
     package static let name: StaticString = "gyre.bloom.xxh3.v1"
-    /// More probes than this help nobody; a filter that claims more is not one of ours.
+    /// More probes bring no benefit. A filter that specifies more was not written by Gyre.
     package static let probesMax = 30
     /// Smaller filters would answer "maybe" too often.
     package static let bitsMin = 64
 
     private static let remix: UInt64 = 0x9E37_79B9_7F4A_7C15
 
-    /// The number of probes with the fewest false positives: bits a key × ln 2, rounded.
+    /// The number of probes that gives the fewest false positives: bits per key × ln 2, rounded.
     package static func probes(bitsPerKey: Int) -> Int {
         max(1, min((bitsPerKey * 693 + 500) / 1_000, self.probesMax))
     }
 
-    /// The size of the filter for `keys` keys in bytes, the byte with the number of probes included.
+    /// The size in bytes of a filter for `keys` keys, including the byte with the number of probes.
     package static func byteCount(keys: Int, bitsPerKey: Int) -> Int {
         (max(keys * bitsPerKey, self.bitsMin) + 7) / 8 + 1
     }
 
-    /// The hash of a key that `insert` and `mayContain` take.
+    /// Hashes a key for `insert` and `mayContain`.
     package static func hash(_ key: UnsafeRawBufferPointer) -> UInt64 { StableHash.xxh3(key) }
 
-    /// Writes the number of probes; the bytes must be zero before.
+    /// Writes the number of probes into `filter`, which must be zeroed.
     package static func prepare(_ filter: UnsafeMutableRawBufferPointer, probes: Int) {
         precondition(filter.count >= 2, "filter of \(filter.count) bytes")
         filter[filter.count - 1] = UInt8(truncatingIfNeeded: probes)
@@ -48,7 +49,7 @@ package enum BloomFilter {
         }
     }
 
-    /// False when the key was certainly not inserted. Bytes that are no filter of ours answer "maybe".
+    /// Returns false if the key was certainly not inserted. Returns true if `filter` is not a valid filter.
     package static func mayContain(_ hash: UInt64, in filter: UnsafeRawBufferPointer) -> Bool {
         // Above 2^32 bits the range reduction below would overflow; LevelDB's filters cover 2 KiB of data each.
         guard filter.count >= 2, filter.count <= 1 << 28 else { return true }

@@ -3,21 +3,22 @@ import Glibc
 import GyreBase
 import Synchronization
 
-/// How often the Bloom filters were asked, and what they said.
+/// Statistics of the Bloom filters.
 package struct FilterFigures: Hashable, Sendable {
-    /// Questions asked of a filter since the store was opened.
+    /// The number of filter checks since the store was opened.
     package let checks: UInt64
-    /// Questions answered "certainly not here", each of which saved a data block.
+    /// Checks that ruled the key out. Each of them saved the read of a data block.
     package let negatives: UInt64
-    /// Questions answered "maybe" during lookups that found nothing: an estimate, because lookups on several threads
-    /// at once may count each other's questions.
+    /// Checks that passed during lookups that found nothing. This is an estimate, because concurrent lookups may count
+    /// each other's checks.
     package let falsePositives: UInt64
 }
 
-/// `BloomFilter` as LevelDB calls it; also counts the questions.
+/// Adapts `BloomFilter` to LevelDB's filter policy interface, and counts the checks.
 ///
-/// LevelDB hands over user keys: its own wrapper strips the sequence numbers of internal keys. Called from every thread
-/// that reads and from LevelDB's compaction thread, so the counters are atomic and nothing else changes after `init`.
+/// LevelDB passes user keys, because its own wrapper strips the sequence numbers from internal keys. All reading
+/// threads and LevelDB's compaction thread call the policy, so the counters are atomic and everything else is
+/// immutable.
 final class FilterPolicy: Sendable {
     let checks = Atomic<UInt64>(0)
     let negatives = Atomic<UInt64>(0)
@@ -29,7 +30,7 @@ final class FilterPolicy: Sendable {
         self.probes = BloomFilter.probes(bitsPerKey: bitsPerKey)
     }
 
-    /// The policy as a C value; holds `self` until LevelDB destroys it.
+    /// Creates the C policy object, which retains `self` until LevelDB destroys it.
     func makePolicy() -> OpaquePointer? {
         leveldb_filterpolicy_create(
             Unmanaged.passRetained(self).toOpaque(),
@@ -53,7 +54,7 @@ final class FilterPolicy: Sendable {
         )
     }
 
-    /// Memory from `malloc`, which LevelDB frees.
+    /// Returns a filter that is allocated with `calloc`. LevelDB frees it.
     private static func makeFilter(
         _ state: UnsafeMutableRawPointer?, _ keys: UnsafePointer<UnsafePointer<CChar>?>?,
         _ lengths: UnsafePointer<Int>?, _ count: Int32, _ size: UnsafeMutablePointer<Int>?

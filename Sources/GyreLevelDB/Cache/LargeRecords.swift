@@ -3,12 +3,13 @@ import GyreCausality
 import GyreStorage
 import NIOCore
 
-/// Records that were read in the last seconds and are too long for the `RecordSlab`. Readers share their bytes, so nothing is copied.
+/// The part of the `RecordCache` for recently read records that are too large for the `RecordSlab`. Readers share the
+/// buffers, so nothing is copied.
 ///
-/// A full one takes no more until `age` has made room: whoever reads through more than fits would otherwise push out each record before it is
-/// asked for again. A value inside the `RecordCache`.
+/// When this cache is full, it accepts no more records until `age` has made room. Otherwise a client that cycles
+/// through more data than fits would evict each record before reading it again.
 struct LargeRecords {
-    /// A record goes after so many calls of `age` without a reader.
+    /// A record is evicted after this many calls of `age` without a read.
     static let agesMost = 5
 
     private let bytesMax: Int
@@ -30,7 +31,7 @@ struct LargeRecords {
     mutating func keep(_ name: ObjectName, _ record: ObjectRecord) {
         self.forget(name)
         let bytes = Self.bytes(name, record)
-        // A copy of the name, which is a slice of all that came with it.
+        // The name is copied, because it is a slice that would retain the whole buffer in which it arrived.
         guard bytes <= min(self.bytesMax / 64, self.bytesMax - self.bytes), !Siblings.isJournal(record.body),
             let copiedName = try? ObjectName(
                 bucket: ByteBuffer(bytes: name.bucket.readableBytesView),
@@ -45,7 +46,7 @@ struct LargeRecords {
         self.bytes -= Self.bytes(name, old.record)
     }
 
-    /// Lets time pass; returns what has left, which the caller frees without its lock.
+    /// Ages all entries and returns the evicted records, so that the caller can free them outside its lock.
     mutating func age() -> [ObjectRecord] {
         var old: [(name: ObjectName, record: ObjectRecord)] = []
         var index = self.entries.startIndex

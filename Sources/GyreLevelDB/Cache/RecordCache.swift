@@ -4,30 +4,34 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Reads that asked the cache of records since the store was opened.
+/// Statistics of the record cache since the store was opened.
 package struct CacheFigures: Sendable {
-    /// Answered by it.
+    /// Reads that the cache answered.
     package var hits: UInt64 = 0
-    /// Asked of LevelDB.
+    /// Reads that went to LevelDB.
     package var misses: UInt64 = 0
 }
 
-/// The records written or read last, so that most lookups need no LevelDB: the writer's, and those of whoever serves clients.
+/// Caches the most recently written or read records, so that most lookups by the writer and by readers bypass LevelDB.
 /// It also remembers the names that readers found absent.
 ///
-/// The writer alone changes records, and what it writes it keeps here or forgets. A reader sees only what is committed,
-/// and may add what it found in LevelDB as long as the writer touched nothing of the kind meanwhile. Sendable: one lock,
-/// held for the copy of at most 16 KiB, of sixteen times that when entries are spared, and for dropping what makes room.
+/// Only the writer changes records, and it updates or invalidates the entry of each record that it writes. Readers see
+/// only committed records. A reader may add what it found in LevelDB, unless the writer has since changed a name with
+/// the same low token bits.
+///
+/// Sendable: one lock protects the state. It is held while entries are evicted and while at most 16 KiB are copied, or
+/// sixteen times as much if entries get a second chance.
 final class RecordCache: Sendable {
-    /// What a look found.
+    /// The result of a cache lookup.
     enum Look {
-        /// The answer.
         case found(StorageOutcome)
-        /// Nothing. With a ticket, what LevelDB says may be added; without, a write to this very name is under way.
+        /// A cache miss. The ticket allows the caller to add the result from LevelDB. It is nil if a write to this name
+        /// is in progress.
         case missed(Ticket?)
     }
 
-    /// The state of the writes at a look; what was read before a later write is not added.
+    /// The change counter at the time of a lookup. It prevents a reader from adding a record that has since been
+    /// overwritten.
     struct Ticket {
         fileprivate let changes: UInt32
     }
@@ -36,7 +40,7 @@ final class RecordCache: Sendable {
         var slab: RecordSlab
         var large: LargeRecords
         var absent: AbsentKeys
-        /// By the low bits of a token: counts what the writer did to names of that kind.
+        /// Counts the writer's changes, indexed by the low bits of the name's token.
         var changes = [UInt32](repeating: 0, count: 1_024)
         var figures = CacheFigures()
 
@@ -49,7 +53,7 @@ final class RecordCache: Sendable {
 
         func kind(_ name: ObjectName) -> Int { Int(name.token.rawValue & 1_023) }
 
-        /// Invalidates the tickets for `name`, and what is known of it outside the slab.
+        /// Invalidates the tickets for `name`, and its entries among the large records and absent keys.
         mutating func noteChange(of name: ObjectName) {
             self.changes[self.kind(name)] &+= 1
             self.large.forget(name)
@@ -85,26 +89,25 @@ final class RecordCache: Sendable {
 
     private let state: Mutex<State>
 
-    /// An empty cache of `bytesMax` bytes, and up to `largeBytesMax` more while long records are read.
+    /// Creates a cache of `bytesMax` bytes. It uses up to `largeBytesMax` more while large records are being read.
     init(bytesMax: Int, largeBytesMax: Int = 0) {
         self.state = Mutex(State(bytesMax: bytesMax, largeBytesMax: largeBytesMax))
     }
 
-    /// Lets go of long records that nobody reads; wanted once a second.
+    /// Evicts large records that are no longer being read. Call this once a second.
     func age() { _ = self.state.withLock { $0.large.age() } }
 
-    /// How many records there are.
+    /// The number of records in the slab.
     var count: Int { self.state.withLock { $0.slab.count } }
 
-    /// What readers asked so far.
     var figures: CacheFigures { self.state.withLock { $0.figures } }
 
     // MARK: - The writer
 
-    /// The writer is about to ask for the objects with these tokens.
+    /// Prefetches the entries for these tokens, which the writer is about to look up.
     func expect(_ tokens: [Token]) { self.state.withLock { $0.slab.expect(tokens) } }
 
-    /// What the writer knows to stand under `name`, the commit under way included; nil when LevelDB must be asked.
+    /// The cached record of `name`, including changes by the current commit. Returns nil on a cache miss.
     func record(_ name: ObjectName) -> ObjectRecord? {
         self.state.withLock { $0.slab.record(name, isCommitted: false) ?? $0.large.record(name) }
     }
@@ -119,8 +122,8 @@ final class RecordCache: Sendable {
         }
     }
 
-    /// Keeps what the commit under way writes. False when it is not kept; then nothing is known of `name`, and the writer
-    /// must `forget` it once more when the commit is in the store.
+    /// Caches a record that the current commit writes. Returns false if the record was not cached. The cache then has
+    /// no entry for `name`, and the writer must call `forget` again once the commit is in the store.
     func keep(_ name: ObjectName, _ record: ObjectRecord) -> Bool {
         self.state.withLock { state in
             state.noteChange(of: name)
@@ -128,7 +131,7 @@ final class RecordCache: Sendable {
         }
     }
 
-    /// Forgets what was known of `name`, which the commit under way changed; called when that is in the store.
+    /// Invalidates `name`, which the current commit changed. Call this once the commit is in the store.
     func forget(_ name: ObjectName) {
         self.state.withLock { state in
             state.noteChange(of: name)
@@ -136,18 +139,19 @@ final class RecordCache: Sendable {
         }
     }
 
-    /// The commit under way is in the store, and what it changed and could not keep was forgotten once more since then: a
-    /// reader may have read what stood there before, and added it.
+    /// Makes the entries of the current commit visible to readers. The commit must be in the store. The writer must
+    /// also have called `forget` for each changed name that was not cached, because a reader may have added its old
+    /// record.
     func endCommit() { self.state.withLock { $0.slab.endCommit() } }
 
     // MARK: - Readers
 
-    /// The answer to a read of what is committed under `name`; nil when it must be looked for with `look`.
+    /// Answers a read from the committed entry for `name`. If this returns nil, the caller continues with `look`.
     func outcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
         self.state.withLock { $0.outcome(name, depth) }
     }
 
-    /// Puts the whole record that is committed under `name` in the place of what `buffer` holds; false when that is not known.
+    /// Replaces the contents of `buffer` with the whole committed record of `name`. Returns false if it is not cached.
     func copy(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
         buffer.clear()
         return self.state.withLock { state in
@@ -158,7 +162,7 @@ final class RecordCache: Sendable {
         }
     }
 
-    /// The answer, or leave to add what LevelDB says. Called before LevelDB is asked.
+    /// Returns the cached answer, or a ticket for adding the result from LevelDB. Call this before reading LevelDB.
     func look(_ name: ObjectName, _ depth: ReadDepth) -> Look {
         self.state.withLock { state in
             if let outcome = state.outcome(name, depth) { return .found(outcome) }
@@ -168,7 +172,7 @@ final class RecordCache: Sendable {
         }
     }
 
-    /// Adds what LevelDB had under `name` after the look that gave `ticket`, unless it may be out of date.
+    /// Adds a record that was read from LevelDB after `ticket` was issued, unless the record may be stale.
     func add(_ name: ObjectName, _ record: ObjectRecord, _ ticket: Ticket) {
         self.state.withLock { state in
             guard state.isCurrent(ticket, for: name) else { return }
@@ -177,7 +181,7 @@ final class RecordCache: Sendable {
         }
     }
 
-    /// Remembers that LevelDB had no record of `name` after the look that gave `ticket`, unless that may be out of date.
+    /// Remembers that LevelDB had no record of `name` after `ticket` was issued, unless that result may be stale.
     func addAbsent(_ name: ObjectName, _ ticket: Ticket) {
         self.state.withLock { state in
             if state.isCurrent(ticket, for: name) { state.absent.insert(name) }

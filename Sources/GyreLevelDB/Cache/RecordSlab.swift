@@ -4,19 +4,20 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
-/// Records by name in one piece of memory: a ring of entries, and a table with open addressing that finds them by token.
+/// Stores records by name in a single allocation: a ring buffer of entries, indexed by an open-addressing hash table on
+/// the token. Not thread-safe.
 ///
-/// A record of its own on the heap costs an object, a counter and a free block that are all cold when it leaves; here the
-/// oldest entry is passed over instead. What came in first leaves first, unless somebody asked for it since: then it goes
-/// to the front once more (CLOCK, Corbató 1968), as do entries of the commit under way, which never leave, so that a commit
-/// sees what it wrote. Confined to its owner.
+/// Evicting a separately allocated record would touch an object, a reference count and a free block, none of which is
+/// in the CPU cache. Here, eviction only advances the tail. Eviction is FIFO, except that an entry that has been read
+/// moves to the front once more (CLOCK, Corbató 1968). Entries of the current commit are never evicted, so a commit
+/// sees its own writes.
 ///
-/// Invariants: `tail <= head <= tail + capacity`; between them entries lie one behind the other, each `bytes` long, except
-/// that what is left at the end of the memory is skipped; the table holds exactly the live ones.
+/// Invariants: `tail <= head <= tail + capacity`. Entries are contiguous between `tail` and `head`, each `bytes` long,
+/// except for a skipped remainder at the end of the memory. The table contains exactly the live entries.
 struct RecordSlab: ~Copyable {
-    /// What stands before the bytes of an entry: bucket, key, body.
+    /// The header of an entry. The bucket, the key and the body follow it.
     private struct Head {
-        /// The whole entry, this included.
+        /// The size of the entry, including this header.
         var bytes: UInt32
         var bodyBytes: UInt32
         var token: UInt64
@@ -30,40 +31,42 @@ struct RecordSlab: ~Copyable {
 
         static let live: UInt8 = 1
         static let expires: UInt8 = 2
-        /// Somebody asked for it since it came to the front.
+        /// The entry has been read since it last moved to the front.
         static let wanted: UInt8 = 4
     }
 
-    /// A record is not kept when its entry is longer: one would push out a hundred others.
+    /// Larger entries are not cached, because one of them would evict a hundred others.
     static let entryBytesMax = 16 << 10
-    /// So that the table of a small one has room for all.
+    /// Limits the number of entries, so that the table of a small slab can index all of them.
     private static let entryBytesMin = 96
-    /// Entries that go to the front again while room is made for one, at most; wanted ones behind them leave all the same.
+    /// The maximum number of entries that get a second chance during one insertion. After that, even `wanted` entries
+    /// are evicted.
     private static let sparedMax = 16
     private static var headBytes: Int { MemoryLayout<Head>.stride }
 
-    /// The bytes of the ring; zero keeps nothing.
+    /// The size of the ring in bytes. Zero disables the slab.
     let capacity: Int
     private let memory: UnsafeMutableRawPointer
-    /// By place: the low half of the token, and in the upper half where its entry is, in units of eight bytes and one more.
+    /// The hash table. The lower half of a slot is the lower half of the token. The upper half is the entry's offset
+    /// divided by eight, plus one.
     private let table: UnsafeMutablePointer<UInt64>
     private let mask: Int
-    /// Odd and drawn anew, so that nobody can choose names that crowd one part of the table.
+    /// A random odd multiplier, so that clients cannot choose names that collide in the table.
     private let spread: UInt64
     private var lent: ByteBuffer?
     private static let lentBytesMax = 1 << 10
     private var head = 0
     private var tail = 0
-    /// The commit under way.
+    /// The number of the current commit.
     private(set) var commit: UInt32 = 1
-    /// How many records there are.
+    /// The number of live entries.
     private(set) var count = 0
 
-    /// An empty slab that takes `bytesMax` bytes, its table included, 16 GiB at most; with less than 4 KiB it keeps nothing.
+    /// Creates a slab of `bytesMax` bytes including its table, up to 16 GiB. A slab below 4 KiB stores nothing.
     init(bytesMax: Int) {
         let bytesMax = min(bytesMax, 16 << 30)
         var places = 1
-        // The table is resident from the start, so that of a large cache is made for longer records.
+        // The table is resident from the start, so a large cache sizes it for a larger average record.
         while places < max(min(bytesMax / 64, 1 << 20), bytesMax / 512) { places *= 2 }
         let capacity = bytesMax < 4 << 10 ? 0 : (bytesMax - places * 8) & ~7
         self.capacity = capacity
@@ -72,7 +75,7 @@ struct RecordSlab: ~Copyable {
         self.spread = UInt64.random(in: 0...UInt64.max) | 1
         self.table = UnsafeMutableRawPointer.allocate(byteCount: places * 8, alignment: 4_096).bindMemory(
             to: UInt64.self, capacity: places)
-        // Looks land anywhere, and with small pages each would wait for the page table too. Where the system declines, nothing else changes.
+        // Accesses are random, so with small pages each would also miss the TLB. A failure of `madvise` is harmless.
         madvise(self.memory, capacity, MADV_HUGEPAGE)
         madvise(self.table, places * 8, MADV_HUGEPAGE)
         self.table.initialize(repeating: 0, count: places)
@@ -85,7 +88,7 @@ struct RecordSlab: ~Copyable {
 
     // MARK: - Looking up
 
-    /// Has the processor fetch what looks for these will need, all at once. One by one, each look waits for memory twice.
+    /// Prefetches the slots and entries of all `tokens` together. Otherwise each lookup would wait for memory twice.
     func expect(_ tokens: [Token]) {
         for token in tokens { gyre_prefetch(self.table + self.home(token.rawValue)) }
         for token in tokens {
@@ -95,11 +98,11 @@ struct RecordSlab: ~Copyable {
         }
     }
 
-    /// The record under `name`; with `isCommitted`, only what is in the store.
+    /// The record of `name`. With `isCommitted`, entries of the current commit are ignored.
     mutating func record(_ name: ObjectName, isCommitted: Bool) -> ObjectRecord? {
         guard let offset = self.found(name, isCommitted: isCommitted) else { return nil }
         let head = self.entry(offset)
-        // The writer is done with one before it asks for the next, so the same memory does again.
+        // The writer releases each record before it requests the next, so one buffer can be reused.
         var body = (isCommitted ? nil : self.lent.take()) ?? ByteBufferAllocator().buffer(capacity: Int(head.bodyBytes))
         if !isCommitted { body.clear() }
         body.writeBytes(self.body(offset))
@@ -109,7 +112,7 @@ struct RecordSlab: ~Copyable {
             hasExpiry: head.flags & Head.expires != 0)
     }
 
-    /// The bytes of what is in the store under `name`, if that is known; good until the next change.
+    /// The body of the committed record of `name`, if cached. The pointer is valid until the slab next changes.
     mutating func committedBody(_ name: ObjectName) -> UnsafeRawBufferPointer? {
         self.found(name, isCommitted: true).map { self.body($0) }
     }
@@ -121,7 +124,7 @@ struct RecordSlab: ~Copyable {
             count: Int(head.bodyBytes))
     }
 
-    /// The digest of what is in the store under `name`, if that is known.
+    /// The digest of the committed record of `name`, if cached.
     mutating func committedDigest(_ name: ObjectName) -> RecordDigest? {
         self.found(name, isCommitted: true).map { RecordDigest(rawValue: self.entry($0).digest) }
     }
@@ -143,8 +146,8 @@ struct RecordSlab: ~Copyable {
 
     // MARK: - Changing
 
-    /// Keeps what is written to the store under `name`, by the commit under way or before it. False when it is not kept; then
-    /// nothing is known of `name`.
+    /// Caches a record that the current or an earlier commit wrote. Returns false if it was not cached, in which case
+    /// the slab has no entry for `name`.
     mutating func keep(_ name: ObjectName, _ record: ObjectRecord, isCommitted: Bool) -> Bool {
         let (bucket, key) = (name.bucket, name.key)
         let nameBytes = bucket.readableBytes + key.readableBytes
@@ -167,7 +170,7 @@ struct RecordSlab: ~Copyable {
             }
             self.remove(place)
         }
-        // Some more than is needed: contexts grow by a few bytes when other nodes coordinate.
+        // Leave some slack, because causal contexts grow by a few bytes when other nodes coordinate writes.
         let bytes = max((needed + 16 + 7) & ~7, Self.entryBytesMin)
         guard bytes <= min(Self.entryBytesMax, self.capacity / 4), let offset = self.room(for: bytes)
         else { return false }
@@ -180,17 +183,18 @@ struct RecordSlab: ~Copyable {
         return true
     }
 
-    /// Forgets what was known of `name`.
+    /// Removes the entry for `name`, if there is one.
     mutating func forget(_ name: ObjectName) {
         if let place = self.place(of: name) { self.remove(place) }
     }
 
-    /// What was kept by the commit under way is in the store now.
+    /// Marks the entries of the current commit as committed.
     mutating func endCommit() { self.commit &+= 1 }
 
     // MARK: - The ring
 
-    /// Makes room for an entry and returns where it is; nil when too many of the oldest are of the commit under way.
+    /// Makes room for an entry and returns its offset. Returns nil if too many of the oldest entries belong to the
+    /// current commit.
     private mutating func room(for bytes: Int) -> Int? {
         var spared = Self.sparedMax
         while true {
@@ -205,7 +209,7 @@ struct RecordSlab: ~Copyable {
         return self.head % self.capacity
     }
 
-    /// An entry that is none.
+    /// The header of a padding entry.
     private static func gap(_ bytes: Int) -> Head {
         Head(
             bytes: UInt32(bytes), bodyBytes: 0, token: 0, digest: 0, versionCount: 0, commit: 0, keyBytes: 0,
@@ -236,8 +240,9 @@ struct RecordSlab: ~Copyable {
         return true
     }
 
-    /// Moves the oldest entry, at `offset`, to the front as `head`. The room that it leaves is enough for it, unless the end of the
-    /// memory is in between and the rest there reaches the entry itself: then it stays, and false comes back.
+    /// Moves the oldest entry, at `offset`, to the front and gives it the header `head`. The space that it vacates
+    /// normally suffices. Returns false, without moving it, if the ring must wrap and the padding would overwrite the
+    /// entry.
     private mutating func moveToFront(_ offset: Int, _ head: Head) -> Bool {
         let bytes = Int(head.bytes)
         let left = self.capacity - self.head % self.capacity
@@ -247,7 +252,7 @@ struct RecordSlab: ~Copyable {
         }
         let front = self.head % self.capacity
         let place = self.place(of: offset, head.token)
-        // The two may overlap when the ring is full.
+        // Source and destination may overlap when the ring is full.
         (self.memory + front).copyMemory(from: self.memory + offset, byteCount: bytes)
         self.setEntry(front, head)
         self.table[place] = self.tableEntry(head.token, front)
@@ -256,7 +261,7 @@ struct RecordSlab: ~Copyable {
         return true
     }
 
-    /// Leaves the `rest` at the end of the memory out.
+    /// Skips the last `rest` bytes of the memory, so that the ring wraps around.
     private mutating func skip(_ rest: Int) {
         if rest >= Self.headBytes { self.setEntry(self.head % self.capacity, Self.gap(rest)) }
         self.head += rest
@@ -283,7 +288,7 @@ struct RecordSlab: ~Copyable {
         UInt64(offset / 8 + 1) << 32 | token & 0xFFFF_FFFF
     }
 
-    /// Where the search for a token, or for what the table holds of it, begins.
+    /// The slot at which probing starts. Only the lower half of `token` is used, so a table entry can be passed too.
     private func home(_ token: UInt64) -> Int { Int(((token & 0xFFFF_FFFF) &* self.spread) >> 32) & self.mask }
 
     private func place(of name: ObjectName) -> Int? {
@@ -298,7 +303,7 @@ struct RecordSlab: ~Copyable {
         return nil
     }
 
-    /// Where the table says that an entry with `token` is at `offset`, which is live.
+    /// The table slot of the live entry at `offset`, which has `token`.
     private func place(of offset: Int, _ token: UInt64) -> Int {
         var place = self.home(token)
         while self.offset(self.table[place]) != offset {

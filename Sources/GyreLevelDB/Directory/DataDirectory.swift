@@ -2,26 +2,25 @@ import Glibc
 package import GyreBase
 import GyreSystem
 
-/// Why a data directory cannot be used; each says what was wrong and what to do.
+/// Why a data directory cannot be used. Each description includes a remedy.
 package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
-    /// There is something at the path, but no directory.
+    /// The path exists but is not a directory.
     case notDirectory(path: String)
-    /// The system refuses to create, read or write in it.
+    /// The directory cannot be created, read or written.
     case inaccessible(path: String, reason: String)
-    /// Another process uses it; 0 when its pid is not known.
+    /// Another process has locked the directory. `pid` is 0 if it is unknown.
     case locked(path: String, pid: Int)
-    /// It belongs to another cluster.
+    /// The directory belongs to another cluster.
     case cluster(path: String, found: String, expected: String)
-    /// A later version of Gyre wrote it.
+    /// A later version of Gyre wrote the directory.
     case newerFormat(path: String, found: UInt64, newestKnown: FormatVersion)
-    /// `identity.json` is not what it should be.
+    /// `identity.json` is malformed.
     case identity(path: String, reason: String)
-    /// There are tables, but LevelDB's `CURRENT`, which names them, is gone.
+    /// The store has tables, but LevelDB's `CURRENT` file is missing.
     case storeIncomplete(path: String)
-    /// The store in it cannot be opened.
+    /// The store cannot be opened.
     case store(StoreOpenError)
 
-    /// The explanation, for a person.
     package var description: String {
         switch self {
         case .notDirectory(let path):
@@ -49,39 +48,36 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// How the identity of an opened directory came about; anything but `kept` is worth a line in the log.
+/// Where the identity of an opened directory came from. Every case except `kept` should be logged.
 package enum IdentityOrigin: Hashable, Sendable {
     /// Read from `identity.json`.
     case kept
     /// The directory is new.
     case created
-    /// The store was gone: a new identity, since nobody knows which dots `previous` had issued.
+    /// The store was missing. The node has a new identity, because it is unknown which dots `previous` issued.
     case storeWasLost(previous: NodeID)
-    /// `identity.json` was gone: a new identity over the objects that were there.
+    /// `identity.json` was missing. The node has a new identity and keeps the stored objects.
     case identityWasLost
 }
 
-/// A node's data directory, locked and opened: `identity.json`, `LOCK`, `store/`.
+/// A node's open data directory, which contains `identity.json`, `LOCK` and `store/`.
 ///
-/// The lock is held until the last reference goes.
+/// The directory stays locked until the last reference is released.
 package final class DataDirectory: Sendable {
-    /// Where it is.
     package let path: String
-    /// Who lives in it.
+    /// The identity of the node that owns the directory.
     package let identity: NodeIdentity
-    /// How that was decided.
     package let origin: IdentityOrigin
-    /// Where the store went that had been put back from a copy; nil when there was none.
+    /// The path to which a store was moved because it had been restored from a copy, or nil if none was moved.
     package let storeSetAside: String?
-    /// Its store.
     package let engine: LevelDBEngine
     private let lock: DirectoryLock
     private let newest: FormatVersion
 
     /// Opens the directory, or creates it on first use.
     ///
-    /// A `name` other than the one noted replaces it; a `cluster` other than the one noted is refused, as is a
-    /// directory that only programs may open that read more than `newest`.
+    /// `name` replaces the recorded name. Throws if `cluster` differs from the recorded cluster, or if the directory
+    /// has a format later than `newest`.
     package init(
         path: String, cluster: String, name: String, options: LevelDBOptions, newest: FormatVersion = .newest
     ) throws(DataDirectoryError) {
@@ -108,7 +104,8 @@ package final class DataDirectory: Sendable {
         switch (noted, hasStore) {
         case (let noted?, true): (self.origin, self.identity) = (.kept, noted.settled(name))
         case (let noted?, false) where noted.isPending:
-            // The start that drew it had no store yet, so it has issued no dot; one more would forget whose place this is.
+            // This identity never had a store, so it has issued no dot. Generating another would lose track of which
+            // node it replaces.
             self.origin = noted.replaces.map { .storeWasLost(previous: $0) } ?? .created
             self.identity = noted.settled(name)
         case (let noted?, false):
@@ -125,9 +122,9 @@ package final class DataDirectory: Sendable {
         case (nil, false): (self.origin, self.identity) = (.created, Self.drawnIdentity(cluster, name))
         }
         if self.identity.format >= .valueFiles { options.keepsValueFiles = true }
-        // Either half may be the last thing before a power cut, and the next start must not find a store whose owner is
-        // somebody else. So a lost store is made anew after the identity is noted, and a store without an identity is
-        // adopted before.
+        // Power may fail between writing the identity and writing the store, and the next start must not find a store
+        // with a different owner. A lost store is therefore recreated after the identity is written, whereas a store
+        // without an identity is adopted before the identity is written.
         let pending = self.identity.pending
         if noted != nil, !hasStore, noted != pending { try Self.write(pending, to: file) }
         let adopting = self.origin == .identityWasLost
@@ -142,8 +139,8 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// Sets room aside that a start on a full disk takes: LevelDB has to write what its log holds into tables. Without it, or where the
-    /// file system knows no such thing, that start fails and says so.
+    /// Reserves disk space for a start on a full disk, when LevelDB must convert its log into tables. Without the spare
+    /// file, for example on a file system without preallocation, such a start fails with an error.
     private static func keepSpare(_ path: String) {
         guard !Files.exists(path), let room = Files.room(Directories.parent(of: path)) else { return }
         let bytes = min(16 << 20, room.size / 20)
@@ -154,10 +151,11 @@ package final class DataDirectory: Sendable {
         Glibc.close(descriptor)
     }
 
-    /// The file in a store that says that it was put back from a copy.
+    /// The marker file that shows that a store was restored from a copy.
     private static let putBackMark = "/PUT-BACK"
 
-    /// Notes that the store was put back from an older copy. The next opening sets it aside, and the node begins as one that lost it.
+    /// Marks the store as restored from an older copy. The next start moves it aside and proceeds as if the store had
+    /// been lost.
     package func noteStoreWasPutBack() throws(DataDirectoryError) {
         let store = self.path + "/store"
         do throws(FileError) {
@@ -165,7 +163,7 @@ package final class DataDirectory: Sendable {
         } catch { throw .inaccessible(path: store, reason: error.description) }
     }
 
-    /// Changes what `identity.json` tells the next start.
+    /// Updates `identity.json` for the next start.
     package func note(_ change: (inout NodeIdentity) -> Void) throws(DataDirectoryError) {
         let file = self.path + "/identity.json"
         var identity = try Self.notedIdentity(file, self.newest) ?? self.identity
@@ -173,7 +171,7 @@ package final class DataDirectory: Sendable {
         try Self.write(identity, to: file)
     }
 
-    /// Moves a store with that note out of the way, whole. Returns where it is then.
+    /// Renames the store if it has the `putBackMark` file, and returns its new path.
     private static func setAside(_ store: String, in directory: String) throws(DataDirectoryError) -> String? {
         guard Files.exists(store + Self.putBackMark) else { return nil }
         var number = 1
@@ -218,7 +216,7 @@ package final class DataDirectory: Sendable {
 }
 
 extension NodeIdentity {
-    /// The same node under this name, once it has a store.
+    /// This identity with the given name and `isPending` cleared, for a node that has a store.
     fileprivate func settled(_ name: String) -> NodeIdentity {
         var settled = self
         settled.name = name
@@ -226,7 +224,7 @@ extension NodeIdentity {
         return settled
     }
 
-    /// The same before it has one.
+    /// This identity with `isPending` set, for a node that has no store yet.
     fileprivate var pending: NodeIdentity {
         var pending = self
         pending.isPending = true
@@ -234,9 +232,9 @@ extension NodeIdentity {
     }
 }
 
-/// The lock on a data directory: the file `LOCK`, held with `flock`, with the holder's pid in it.
+/// The lock on a data directory: an `flock` on the file `LOCK`, which contains the holder's PID.
 ///
-/// The system lets go of it when the process ends in any way. Sendable: the descriptor never changes.
+/// The kernel releases the lock however the process ends. Sendable: the descriptor never changes.
 final class DirectoryLock: Sendable {
     private let descriptor: Int32
 
@@ -256,13 +254,13 @@ final class DirectoryLock: Sendable {
             let digits = String(decoding: text.prefix { $0 >= 0x30 && $0 <= 0x39 }, as: UTF8.self)
             throw .locked(path: directory, pid: Int(digits) ?? 0)
         }
-        // For people only, so a disk that is full is no reason to stop.
+        // The PID is only informational, so an error such as a full disk is ignored.
         if ftruncate(descriptor, 0) == 0 { try? FileBytes.write("\(getpid())\n".utf8, to: descriptor, path: path) }
         self.descriptor = descriptor
     }
 
     deinit {
-        // A process that is being started has a copy of the descriptor for a moment, and with it the lock.
+        // Unlock explicitly, because a child process that is being spawned briefly shares the descriptor and its lock.
         flock(self.descriptor, LOCK_UN)
         close(self.descriptor)
     }

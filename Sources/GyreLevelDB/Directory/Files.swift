@@ -1,9 +1,9 @@
 import Glibc
 import GyreSystem
 
-/// The few file operations this room needs, without Foundation.
+/// The file operations that this module needs, implemented without Foundation.
 enum Files {
-    /// The sizes of the files in a directory, added up; what cannot be read counts as nothing.
+    /// The total size of the files in a directory. Unreadable files count as zero.
     static func bytes(inDirectory path: String) -> UInt64 {
         guard let directory = opendir(path) else { return 0 }
         defer { closedir(directory) }
@@ -20,7 +20,7 @@ enum Files {
         return sum
     }
 
-    /// The names in a directory; none when it cannot be read.
+    /// The names in a directory, or an empty array if it cannot be read.
     static func names(inDirectory path: String) -> [String] {
         guard let directory = opendir(path) else { return [] }
         defer { closedir(directory) }
@@ -50,11 +50,11 @@ enum Files {
         self.names(inDirectory: path).contains { $0.hasSuffix(".ldb") || $0.hasSuffix(".log") }
     }
 
-    /// Makes a directory and the missing ones above it, durably. The last one is for this user alone.
+    /// Durably creates a directory and any missing parents. By default, only the owner can access the directory itself.
     static func makeDirectory(_ path: String, mode: mode_t = 0o700) throws(FileError) {
         if self.isDirectory(path) { return }
         let parent = Directories.parent(of: path)
-        // Another node may make it in the same moment.
+        // Another node may be creating the same directory concurrently.
         func make() -> Bool { mkdir(path, mode) == 0 || errno == EEXIST && self.isDirectory(path) }
         if !make() {
             guard errno == ENOENT, parent != path else { throw FileError("create", path) }
@@ -64,7 +64,7 @@ enum Files {
         try Directories.sync(parent)
     }
 
-    /// Bytes that are free for this process where `path` is, and bytes in all.
+    /// The available and total bytes of the file system that contains `path`.
     static func room(_ path: String) -> (free: UInt64, size: UInt64)? {
         var figures = statvfs()
         guard statvfs(path, &figures) == 0 else { return nil }
@@ -72,7 +72,7 @@ enum Files {
         return (UInt64(figures.f_bavail) &* unit, UInt64(figures.f_blocks) &* unit)
     }
 
-    /// The whole file, at most `bytesMax` bytes of it; nil when there is none.
+    /// Reads up to `bytesMax` bytes of a file. Returns nil if the file does not exist.
     static func read(_ path: String, bytesMax: Int) throws(FileError) -> [UInt8]? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
@@ -96,7 +96,7 @@ enum Files {
         return Array(bytes[..<filled])
     }
 
-    /// Gives the calling thread a name of at most 15 bytes, for debuggers and `top -H`; in vain when /proc is missing.
+    /// Names the calling thread for debuggers and `top -H`, in at most 15 bytes. Does nothing if /proc is missing.
     static func nameThread(_ name: String) {
         let descriptor = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return }

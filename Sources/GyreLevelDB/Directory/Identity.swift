@@ -1,42 +1,41 @@
 package import GyreBase
 
-/// The two numbers that the place of every key depends on.
+/// The two numbers that determine the placement of every key.
 package struct RingNumbers: Hashable, Sendable {
-    /// N.
+    /// The number of replicas, N.
     package let replicas: UInt64
-    /// Q.
+    /// The number of partitions, Q.
     package let partitions: UInt64
 
-    /// Joins the two.
     package init(replicas: UInt64, partitions: UInt64) {
         self.replicas = replicas
         self.partitions = partitions
     }
 }
 
-/// Who the node of a data directory is: the content of `DATA/identity.json`.
+/// The identity of the node that owns a data directory, as stored in `DATA/identity.json`.
 package struct NodeIdentity: Hashable, Sendable {
-    /// Drawn at random when the directory was created.
+    /// Generated randomly when the directory was created.
     package let node: NodeID
-    /// The cluster it belongs to; a node never changes it.
+    /// The name of the node's cluster, which never changes.
     package let cluster: String
-    /// What people call the node.
+    /// The human-readable name of the node.
     package var name: String
-    /// The identity whose disk was lost, and whose place this node has taken; nil when there was none.
+    /// The identity that this node replaced after a disk loss, if any.
     package var replaces: NodeID?
-    /// Whether no store was ever opened under it: a start that was to make one has not ended yet.
+    /// True until a store has been opened under this identity.
     package var isPending: Bool
-    /// What a program must read to open the directory.
+    /// The format that a program must support to open the directory.
     package var format = FormatVersion.first
-    /// What its keys are placed by; nil until a program that notes them has started on it. Once the ring says N, this follows it.
+    /// The numbers by which the stored keys are placed. Nil until a version that records them has opened the directory.
+    /// Once the ring specifies N, this value follows the ring.
     package var numbers: RingNumbers?
     /// The ID of its cluster; nil until the node has founded or joined a cluster that has one.
     package var clusterID: ClusterID?
 
-    /// A longer file is not ours.
+    /// The maximum size of a valid `identity.json`.
     package static let fileBytesMax = 4_096
 
-    /// Puts the parts together.
     package init(node: NodeID, cluster: String, name: String, replaces: NodeID? = nil, isPending: Bool = false) {
         self.replaces = replaces
         self.isPending = isPending
@@ -56,15 +55,16 @@ package struct NodeIdentity: Hashable, Sendable {
 
     private var clusterIDField: String { self.clusterID.map { ",\"cluster_id\":\"\($0)\"" } ?? "" }
 
-    /// Why a file is no identity.
+    /// Why a file is not a valid identity.
     package enum ParseError: Error, Equatable {
-        /// Not a JSON object of strings and whole numbers, or without a field that must be there.
+        /// The file is not a JSON object of strings and integers, or it lacks a required field.
         case malformed(String)
         /// Written by a later version of Gyre.
         case newerFormat(UInt64)
     }
 
-    /// Reads what `json` wrote; white space, order and further fields do not matter. `newest` is what this program reads.
+    /// Parses the output of `json`, ignoring white space, field order and unknown fields. `newest` is the latest format
+    /// that this program supports.
     package init(json: [UInt8], newest: FormatVersion = .newest) throws(ParseError) {
         guard let text = String(validating: json, as: UTF8.self) else {
             throw .malformed("the file is not valid UTF-8")
@@ -124,8 +124,8 @@ package struct NodeIdentity: Hashable, Sendable {
     }
 }
 
-/// A reader for JSON objects that hold nothing but strings and whole numbers: the one shape of `identity.json`, so that
-/// the storage room needs no library for it.
+/// A parser for JSON objects that contain only strings and integers. That suffices for `identity.json`, so this module
+/// needs no JSON library.
 private struct FlatJSON {
     enum Value {
         case text(String)

@@ -4,11 +4,14 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Finds the collections that have so many bytes by the measure of their limit. Their records do not say: a journal also holds what was
-/// removed, and short members count for more than they take. Reading one takes up to a second, so `gyre-space` does it. Sendable: locked.
+/// Finds large collections, measuring them in the same way as the size limit does.
+///
+/// The size of the record is not sufficient: a journal also contains removed members, and short members count for more
+/// than they occupy. Reading a collection takes up to a second, so the `gyre-space` thread does it. Sendable: a lock
+/// protects the state.
 package final class CollectionSizes: Sendable {
     private struct Entry {
-        /// The bytes of its record, which stand for its state.
+        /// The size of the collection's record. A change in this size shows that the collection has changed.
         var recordBytes: Int
         var measured: (bytes: Int, recordBytes: Int, at: Int64)?
 
@@ -26,16 +29,17 @@ package final class CollectionSizes: Sendable {
         var restsUntil: Int64 = 0
     }
 
-    /// A collection counts for at most so many times the bytes of its record.
+    /// The maximum ratio of a collection's measured size to the size of its record.
     package static let factorMost = 4
-    /// After so many nanoseconds one that has changed is measured again, however small it was.
+    /// After this many nanoseconds, a changed collection is measured again, however small it was.
     private static let ageMost: Int64 = 60_000_000_000
-    /// After a collection was measured, the next waits this many times as long as that took.
+    /// The pause after a measurement, as a multiple of the time that it took.
     private static let restFactor: Int64 = 20
 
     private let state = Mutex(State())
 
-    /// Watches these collections, given with the bytes of their records, and no others. Returns those found to have `bytesLeast` or more.
+    /// Replaces the watched collections with `wanted`, which maps names to record sizes. Returns the collections that
+    /// have been measured at `bytesLeast` or more.
     package func watch(_ wanted: [ObjectName: Int], bytesLeast: Int) -> Set<ObjectName> {
         self.state.withLock { state in
             state.bytesLeast = bytesLeast
@@ -45,7 +49,7 @@ package final class CollectionSizes: Sendable {
         }
     }
 
-    /// Measures the one that has waited longest, if any is due.
+    /// Measures the due collection that was measured least recently, if there is one.
     func step(_ engine: LevelDBEngine) {
         let began = Mailbox.clock
         let due = self.state.withLock { state in
@@ -71,11 +75,11 @@ package final class CollectionSizes: Sendable {
         {
             return window.liveBytes / (CollectionLimits.large.bytesMax / Collection.bytesMax)
         }
-        // A record that cannot be read is found out by those who need it.
+        // A read error is ignored here. Requests that need the record will detect it.
         guard case .record(let record, _)? = try? engine.read(name, .record),
             let version = try? Siblings(encoded: record).showingLatest(at: .ended).versions.first
         else { return 0 }
-        // A list goes on in segments, unless it has some already and cannot be sealed.
+        // A list counts as zero because it can grow into segments, unless it already has segments and cannot be sealed.
         return Collection(version).flatMap { $0.kind == .list && !$0.isLong ? nil : $0.bytes } ?? 0
     }
 }

@@ -2,7 +2,7 @@ import GyreBase
 import GyreStorage
 import Synchronization
 
-/// Numbers that several threads read while one counts.
+/// The engine's counters, which any thread may read.
 final class EngineCounters: Sendable {
     let keys = Atomic<UInt64>(0)
     let tombstones = Atomic<UInt64>(0)
@@ -10,20 +10,20 @@ final class EngineCounters: Sendable {
     let commits = Atomic<UInt64>(0)
     let committedWrites = Atomic<UInt64>(0)
     let falsePositives = Atomic<UInt64>(0)
-    /// About what the records that stand take on the disk, and what records took that were replaced or removed since the start.
+    /// The approximate size on disk of the live records, and of the records replaced or removed since startup.
     let liveBytes = Atomic<Int64>(0)
     let garbageMade = Atomic<Int64>(0)
     private let hints = Mutex(HintTotals())
     private let groups = Mutex(CommitFigures())
     private let lastDamage = Mutex<String?>(nil)
 
-    /// Counts a record that cannot be read, since LevelDB finds a file damaged.
+    /// Counts a record that is unreadable because LevelDB reports a corrupt file.
     func noteDamage(_ text: String) {
         self.corruptRecords.wrappingAdd(1, ordering: .relaxed)
         self.lastDamage.withLock { $0 = text }
     }
 
-    /// The last text noted.
+    /// LevelDB's most recent corruption message.
     var damage: String? { self.lastDamage.withLock { $0 } }
 
     /// Counts one group commit.
@@ -35,7 +35,6 @@ final class EngineCounters: Sendable {
         }
     }
 
-    /// What was counted of group commits.
     var commitFigures: CommitFigures { self.groups.withLock { $0 } }
 
     /// Publishes the totals of hints.

@@ -1,29 +1,30 @@
 import GyreStorage
 import NIOCore
 
-/// Requests that others overtake. They wait in their order and are taken in pieces.
+/// A FIFO queue of requests that other requests may overtake. It is drained in batches, called pieces.
 struct Lane {
     private var waiting = CircularBuffer<(request: StorageRequest, after: Int)>()
-    /// How many were ever taken.
+    /// The total number of requests that have been taken.
     private(set) var taken = 0
 
     var isEmpty: Bool { self.waiting.isEmpty }
-    /// How many were ever appended.
+    /// The total number of requests that have been appended.
     var appended: Int { self.taken + self.waiting.count }
 
-    /// Whether one may be taken when `passed` have left the other lane.
+    /// Whether the first request may be taken, given that `passed` requests have left the other lane.
     func hasPiece(passed: Int) -> Bool { self.waiting.first.map { $0.after <= passed } ?? false }
 
-    /// Whether a merge is among those that may be taken.
+    /// Whether the requests that may be taken include a merge.
     func hasMerge(passed: Int) -> Bool {
         self.waiting.first { $0.request.isMerge }.map { $0.after <= passed } ?? false
     }
 
-    /// Appends a request; it is not taken before another lane has let `after` go.
+    /// Appends a request that must wait until `after` requests have left the other lane.
     mutating func append(_ request: StorageRequest, after: Int = 0) { self.waiting.append((request, after)) }
 
-    /// Moves a piece into `requests`: what weighs `weightMax` together, or a single one. `passed` have left the other lane. It ends
-    /// before one that has no weight.
+    /// Moves a piece into `requests`: requests with a total weight of up to `weightMax`, or a single heavier one. The
+    /// piece ends before a request whose weight is nil. `passed` is the number of requests that have left the other
+    /// lane.
     mutating func movePiece(
         into requests: inout [StorageRequest], weightMax: Int, passed: Int = 0, weight: (StorageRequest) -> Int?
     ) {

@@ -5,28 +5,28 @@ import GyreSystem
 import NIOCore
 import Synchronization
 
-/// Why LevelDB could not look something up.
+/// Why a read from LevelDB failed.
 enum LookupError: Error, CustomStringConvertible {
     /// The bytes on disk fail LevelDB's own checksum.
     case corrupt(String)
-    /// The system refused to read.
+    /// An I/O error occurred.
     case unreadable(String)
 
-    /// LevelDB's own text.
+    /// LevelDB's error message.
     var description: String {
         switch self {
         case .corrupt(let text), .unreadable(let text): text
         }
     }
 
-    /// What LevelDB's `text` says.
+    /// Classifies an error message from LevelDB.
     init(_ text: String) { self = text.hasPrefix("Corruption") ? .corrupt(text) : .unreadable(text) }
 }
 
-/// An open LevelDB database: its C face in Swift types.
+/// An open LevelDB database: a Swift wrapper around the C API.
 ///
-/// `@unchecked Sendable`: LevelDB allows calls from any thread without a lock (its `doc/index.md`, "Concurrency"); the
-/// pointers never change between `init` and `deinit`, and whoever holds a reference keeps the database open.
+/// `@unchecked Sendable`: LevelDB allows calls from any thread without a lock (its `doc/index.md`, "Concurrency"). The
+/// pointers never change between `init` and `deinit`, and any reference keeps the database open.
 final class LevelDB: @unchecked Sendable {
     private let database: OpaquePointer
     private let options: OpaquePointer
@@ -37,12 +37,12 @@ final class LevelDB: @unchecked Sendable {
     private let syncedWrites: OpaquePointer
     private let allocator = ByteBufferAllocator()
     private let rangeCompactions = Atomic(0)
-    /// Bytes of a write that was under way when the log was last written to, and was cut off (`LogTail`).
+    /// The bytes of an incomplete write that `LogTail` truncated from the log when the database was opened.
     let bytesCutOff: Int
-    /// The filter's counters; nil unless it is ours.
+    /// The filter's counters. Nil unless Gyre's own filter is in use.
     let filter: FilterPolicy?
 
-    /// Opens or creates the database in the directory `path`; every check that LevelDB has is on.
+    /// Opens or creates the database in the directory `path`, with all of LevelDB's integrity checks enabled.
     init(path: String, _ settings: LevelDBOptions) throws(StorageFailure) {
         do throws(FileError) { self.bytesCutOff = try LogTail.cut(inDirectory: path) } catch {
             throw StorageFailure("cannot open the store in \(path): \(error)")
@@ -78,7 +78,8 @@ final class LevelDB: @unchecked Sendable {
             options, Int32(settings.isCompressed ? leveldb_snappy_compression : leveldb_no_compression))
         if let policy = self.policy { leveldb_options_set_filter_policy(options, policy) }
         leveldb_readoptions_set_verify_checksums(reads, 1)
-        // Records that are read often are in `RecordCache`, and the system has the blocks: one more copy costs more than it saves.
+        // `RecordCache` has the hot records and the page cache has the blocks, so a block cache would cost more than it
+        // saves.
         leveldb_readoptions_set_fill_cache(reads, 0)
         leveldb_writeoptions_set_sync(synced, 1)
         var error: UnsafeMutablePointer<CChar>?
@@ -93,14 +94,14 @@ final class LevelDB: @unchecked Sendable {
 
     deinit {
         self.stopWaiting()
-        // Whoever closes waits for the thread for tables.
+        // Closing waits for the compaction thread, so stop throttling that thread.
         self.setTablesBehind(true)
         leveldb_close(self.database)
         Self.release(
             self.options, self.reads, self.plainWrites, self.syncedWrites, self.policy, self.environment)
     }
 
-    /// The value under `key` as a buffer of its own, or nil.
+    /// Returns a copy of the value of `key`, or nil if there is none.
     func value(_ key: ByteBuffer) throws(LookupError) -> ByteBuffer? {
         var error: UnsafeMutablePointer<CChar>?
         var length = 0
@@ -115,7 +116,7 @@ final class LevelDB: @unchecked Sendable {
         return buffer
     }
 
-    /// Writes the whole batch or nothing; with `isSynced` it is on disk afterwards.
+    /// Writes the batch atomically. With `isSynced`, the batch is durable when this returns.
     func write(_ batch: borrowing WriteBatch, isSynced: Bool) throws(StorageFailure) {
         var error: UnsafeMutablePointer<CChar>?
         if let environment = self.environment { gyre_log_env_write_begins(environment) }
@@ -127,7 +128,7 @@ final class LevelDB: @unchecked Sendable {
     /// Whether a synced write makes all earlier writes durable. LevelDB's own environment closes a full log without a sync.
     var syncsEarlierLogs: Bool { self.environment != nil }
 
-    /// Has everything on disk that was written so far. From any thread.
+    /// Makes all earlier writes durable. Any thread may call this.
     func sync() throws(StorageFailure) {
         let nothing = try WriteBatch()
         var error: UnsafeMutablePointer<CChar>?
@@ -135,8 +136,8 @@ final class LevelDB: @unchecked Sendable {
         if let text = Self.taken(&error) { throw StorageFailure("an fsync of the store failed: \(text)") }
     }
 
-    /// Calls `body` with key and value of each entry from `start` on, in order, until it returns false.
-    /// Sees the database as it was when the call began. Throws `corrupt` at the end when it had to leave damaged blocks out.
+    /// Calls `body` with each key and value from `start` on, in order, until it returns `end`. The scan sees the
+    /// database as it was when the call began. Throws `corrupt` at the end if damaged blocks were skipped.
     func scan(
         from start: ByteBuffer, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> ScanStep
     ) throws(LookupError) {
@@ -160,39 +161,39 @@ final class LevelDB: @unchecked Sendable {
         return LevelDBCursor(iterator, of: self)
     }
 
-    /// Lets writes fail for which the disk has no room, instead of waiting for some: the database is to be closed. From any thread.
+    /// Makes writes fail instead of waiting when the disk is full, so that the database can be closed. Thread-safe.
     func stopWaiting() {
         if let environment = self.environment { gyre_log_env_set_waits(environment, false) }
     }
 
-    /// Whether the thread for tables is to go on without rests. From any thread.
+    /// Turns the throttling of the compaction thread off (`isBehind`) or on. Thread-safe.
     func setTablesBehind(_ isBehind: Bool) {
         if let environment = self.environment { gyre_log_env_set_behind(environment, isBehind) }
     }
 
-    /// Bytes that the merge under way has written, and will free again by removing its input.
+    /// The bytes that the running compaction has written. It will free that space again when it removes its input.
     var mergedBytes: UInt64 { self.environment.map { gyre_log_env_merged_bytes($0) } ?? 0 }
 
-    /// How many tables wait in level 0 to be merged.
+    /// The number of tables in level 0 that await compaction.
     var levelZeroTables: Int { self.property("leveldb.num-files-at-level0").flatMap { Int($0) } ?? 0 }
 
-    /// Whether a large write would make the next one wait until a table is written or merged. The thread for tables then goes on without
-    /// rests.
+    /// Whether a large write would stall the next write until a flush or compaction ends. If so, this also turns off
+    /// the throttling of the compaction thread.
     var isBusyWithTables: Bool {
         let isBusy =
             self.environment.map { gyre_log_env_is_flushing($0) } ?? false || self.levelZeroTables >= Self.levelZeroSlow
         if isBusy { self.setTablesBehind(true) }
         return isBusy
     }
-    /// From so many tables in level 0 on LevelDB delays writes (`kL0_SlowdownWritesTrigger`).
+    /// The number of tables in level 0 at which LevelDB starts to delay writes (`kL0_SlowdownWritesTrigger`).
     private static let levelZeroSlow = 8
 
-    /// Bytes of all tables, as whole MiB a level.
+    /// The total size of all tables, with each level rounded to whole MiB.
     var tableBytes: Int64 {
         LevelFigures.read(self.property("leveldb.stats") ?? "").reduce(0) { $0 + Int64(clamping: $1.mebibytes) << 20 }
     }
 
-    /// The bytes of level 1, rounded to whole MiB. Every merge of level 0 rewrites them.
+    /// The size of level 1, rounded to whole MiB. Every compaction of level 0 rewrites this level.
     var levelOneBytes: Int {
         let levelOne = LevelFigures.read(self.property("leveldb.stats") ?? "").first { $0.level == 1 }
         return Int(clamping: levelOne?.mebibytes ?? 0) << 20
@@ -201,8 +202,8 @@ final class LevelDB: @unchecked Sendable {
     /// Whether a call of `compact(from:to:)` is under way.
     var isCompactingRange: Bool { self.rangeCompactions.load(ordering: .relaxed) > 0 }
 
-    /// Merges the tables that have keys from `first` to `last`, so that they keep nothing of what was overwritten or removed; blocks
-    /// until done, at the pace of the thread for tables. Any thread.
+    /// Compacts the tables with keys from `first` to `last`, discarding overwritten and deleted entries. Blocks until
+    /// the compaction thread, which may be throttled, has finished. Thread-safe.
     func compact(from first: ByteBuffer, to last: ByteBuffer) {
         self.rangeCompactions.wrappingAdd(1, ordering: .relaxed)
         defer { self.rangeCompactions.wrappingSubtract(1, ordering: .relaxed) }
@@ -213,9 +214,9 @@ final class LevelDB: @unchecked Sendable {
         }
     }
 
-    /// Writes the memory table out, and removes the files that are no longer needed; blocks until done. Any thread.
+    /// Flushes the memtable and removes obsolete files. Blocks until done. Thread-safe.
     func flush() {
-        // No table has such a key, so nothing is merged.
+        // No table has such a key, so nothing is compacted.
         let beyond = ByteBuffer(bytes: [.max, .max])
         self.compact(from: beyond, to: beyond)
     }
@@ -227,14 +228,14 @@ final class LevelDB: @unchecked Sendable {
         if let environment = self.environment { gyre_log_env_write_ends(environment) }
     }
 
-    /// One of LevelDB's own properties, such as `leveldb.stats`; nil if it has none of that name.
+    /// The value of a LevelDB property, such as `leveldb.stats`, or nil if the name is unknown.
     func property(_ name: String) -> String? {
         guard let text = leveldb_property_value(self.database, name) else { return nil }
         defer { leveldb_free(text) }
         return String(cString: text)
     }
 
-    /// The error text, freed; nil when there was no error.
+    /// Returns the error message and frees its C string. Returns nil if there was no error.
     static func taken(_ error: inout UnsafeMutablePointer<CChar>?) -> String? {
         guard let text = error else { return nil }
         defer {
@@ -244,7 +245,7 @@ final class LevelDB: @unchecked Sendable {
         return String(cString: text)
     }
 
-    /// LevelDB takes `char *`; an empty buffer may have no address, which it accepts with a length of zero.
+    /// Converts a buffer to `char *`. An empty buffer may have no address, which LevelDB accepts if the length is zero.
     static func chars(_ bytes: UnsafeRawBufferPointer) -> UnsafePointer<CChar>? {
         bytes.baseAddress?.assumingMemoryBound(to: CChar.self)
     }
@@ -262,23 +263,23 @@ final class LevelDB: @unchecked Sendable {
     }
 }
 
-/// How a walk goes on from an entry.
+/// How a scan continues after an entry.
 enum ScanStep {
-    /// With the entry behind it.
+    /// Continue with the next entry.
     case next
-    /// With the first entry that has this key or a later one.
+    /// Continue with the first entry whose key is equal to or greater than this one.
     case skip(to: ByteBuffer)
-    /// Not at all.
+    /// Stop the scan.
     case end
 }
 
-/// Writes that LevelDB takes as one. Reused from commit to commit; confined to its owner.
+/// A set of writes that LevelDB applies atomically. It is reused across commits and is not thread-safe.
 struct WriteBatch: ~Copyable {
     fileprivate let raw: OpaquePointer
-    /// The number of writes in it.
+    /// The number of writes in the batch.
     private(set) var count = 0
-    /// Bytes of the records in it, and of those that they replace or that go with it: keys and values. The node's own are few and do
-    /// not count.
+    /// The size of the records in the batch, and of the records that it replaces or removes. Both include keys and
+    /// values. The node's few metadata records are not counted.
     private(set) var recordBytes = 0
     var garbageBytes = 0
 
@@ -309,7 +310,7 @@ struct WriteBatch: ~Copyable {
         self.count += 1
     }
 
-    /// Adds one record: the first `keyBytes` of `entry` are its key, the rest its value; the bytes are copied.
+    /// Adds a copy of one record. The first `keyBytes` bytes of `entry` are the key, and the rest is the value.
     mutating func put(_ entry: ByteBuffer, keyBytes: Int) {
         entry.withUnsafeReadableBytes { bytes in
             let key = UnsafeRawBufferPointer(rebasing: bytes[..<keyBytes])
@@ -326,7 +327,6 @@ struct WriteBatch: ~Copyable {
         self.count += other.count
     }
 
-    /// Empties it.
     mutating func clear() {
         leveldb_writebatch_clear(self.raw)
         self.count = 0

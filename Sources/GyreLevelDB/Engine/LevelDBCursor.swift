@@ -1,14 +1,14 @@
 import CLevelDB
 
-/// A place in a database as it was when the cursor was made: LevelDB's iterator in Swift types.
+/// A Swift wrapper around a LevelDB iterator. It sees the database as it was when the cursor was created.
 ///
-/// Damage shows as an error after the move that met it, and only there; what stands behind it may be out of date. Confined to its
-/// owner; it keeps its database open.
+/// Corruption is reported only after the move that encounters it, and the entries after that point may be stale. A
+/// cursor keeps its database open and is not thread-safe.
 struct LevelDBCursor: ~Copyable {
     private let raw: OpaquePointer
     private let database: LevelDB
 
-    /// A cursor that stands nowhere yet; takes over `raw`, an iterator of `database`.
+    /// Takes ownership of `raw`, an iterator of `database`. The cursor is not positioned yet.
     init(_ raw: OpaquePointer, of database: LevelDB) {
         self.raw = raw
         self.database = database
@@ -16,17 +16,17 @@ struct LevelDBCursor: ~Copyable {
 
     deinit { leveldb_iter_destroy(self.raw) }
 
-    /// Whether there is an entry where it stands.
+    /// Whether the cursor is positioned at an entry.
     var isValid: Bool { leveldb_iter_valid(self.raw) != 0 }
 
-    /// The key there, until the next move; only where `isValid`.
+    /// The current key, which is valid until the next move. Requires `isValid`.
     var key: UnsafeRawBufferPointer {
         var count = 0
         let start = leveldb_iter_key(self.raw, &count)
         return UnsafeRawBufferPointer(start: start, count: count)
     }
 
-    /// The value there, until the next move; only where `isValid`.
+    /// The current value, which is valid until the next move. Requires `isValid`.
     var value: UnsafeRawBufferPointer {
         var count = 0
         let start = leveldb_iter_value(self.raw, &count)
@@ -38,10 +38,10 @@ struct LevelDBCursor: ~Copyable {
         leveldb_iter_seek(self.raw, LevelDB.chars(key), key.count)
     }
 
-    /// Moves to the next entry; only where `isValid`.
+    /// Moves to the next entry. Requires `isValid`.
     func next() { leveldb_iter_next(self.raw) }
 
-    /// Throws what the moves so far met.
+    /// Throws if any move so far has encountered an error.
     func check() throws(LookupError) {
         var error: UnsafeMutablePointer<CChar>?
         leveldb_iter_get_error(self.raw, &error)

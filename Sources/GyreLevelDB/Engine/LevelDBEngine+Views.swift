@@ -3,7 +3,7 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Reads from views. They bypass the record cache, which has newer records and belongs to clients.
+/// Reads from views. They bypass the record cache, which has newer records and is reserved for client requests.
 extension LevelDBEngine {
     /// Any thread may open or close a view, but only one thread at a time may read views.
     func outcome(of request: ViewRequest, view number: UInt64) throws(StorageFailure) -> ViewOutcome {
@@ -52,7 +52,7 @@ extension LevelDBEngine {
         }
     }
 
-    /// The bytes with which the storage keys of objects, or of the hints for `target`, begin.
+    /// The prefix of the storage keys of objects, or of the hints for `target`.
     private static func prefix(of target: NodeID?) -> ByteBuffer {
         target.map { StorageKey.lowerBound(ofHintsFor: $0) } ?? ByteBuffer(integer: StorageTable.objects.rawValue)
     }

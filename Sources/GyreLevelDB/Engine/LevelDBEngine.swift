@@ -3,18 +3,17 @@ package import GyreStorage
 package import NIOCore
 import Synchronization
 
-/// Why a store could not be opened; each says what to do.
+/// Why a store could not be opened. Each description includes a remedy.
 package enum StoreOpenError: Error, Equatable, CustomStringConvertible {
-    /// LevelDB refuses, for instance because its files are corrupt.
+    /// LevelDB cannot open the store, for example because its files are corrupt.
     case store(StorageFailure)
-    /// One of the node's own records in it is unreadable, so the store cannot be trusted with dots.
+    /// One of the node's metadata records is unreadable, so the node cannot safely issue dots from this store.
     case record(String)
-    /// The store was written by another node: somebody exchanged or restored directories.
+    /// Another node wrote the store. Directories have been swapped or restored.
     case owner(found: NodeID, expected: NodeID)
-    /// There are objects, but no note of an owner.
+    /// The store contains objects but no owner record.
     case ownerMissing
 
-    /// The explanation, for a person.
     package var description: String {
         let advice = StorageFailure.refillAdvice
         return switch self {
@@ -28,15 +27,14 @@ package enum StoreOpenError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// The storage engine on LevelDB: reads from any thread, writes from one (`CommitWriter`).
+/// The storage engine on LevelDB. Any thread may read, but only the `CommitWriter` writes.
 ///
-/// Sendable: LevelDB is safe from any thread, and what changes here is atomic.
+/// Sendable: LevelDB is thread-safe, and the mutable state here is atomic.
 package final class LevelDBEngine: Sendable {
-    /// The settings it was opened with.
     package let options: LevelDBOptions
-    /// What a node learns from this disk before its first input.
+    /// The state that the node recovers from this store before its first input.
     package let recovered: RecoveredState
-    /// How large the collections are that somebody watches.
+    /// The sizes of the watched collections.
     package let collectionSizes = CollectionSizes()
     let database: LevelDB
     let counters = EngineCounters()
@@ -45,12 +43,13 @@ package final class LevelDBEngine: Sendable {
     let values: ValueFiles
     let views = StoreViews()
     private let keepsFiles: Atomic<Bool>
-    /// Bytes of a write that was under way when the last process ended, and was cut off at the start; mostly zero.
+    /// The bytes of an incomplete write of the previous process that were truncated at startup. Usually zero.
     package var bytesCutOff: Int { self.database.bytesCutOff }
     private let path: String
 
-    /// What is left on the disk for this process; nil when the system does not say. What a merge under way has written counts as free,
-    /// up to the reserve that is kept for it. Otherwise each merge would make the disk seem full.
+    /// The disk space that is available to this process, or nil if it cannot be determined. The output of a running
+    /// compaction counts as free, up to the compaction reserve. Otherwise each compaction would make the disk seem
+    /// full.
     package var room: DiskRoom? {
         let merged = self.database.mergedBytes
         guard let (free, size) = Files.room(self.path) else { return nil }
@@ -60,8 +59,8 @@ package final class LevelDBEngine: Sendable {
 
     /// Opens or creates the store of `owner` in the directory `path`.
     ///
-    /// With `adopting`, the store of another node becomes `owner`'s: its objects stay good, and since `owner` is a new
-    /// identity, no dot can be issued twice.
+    /// With `adopting`, `owner` takes over the store of another node. The objects remain valid, and no dot can be
+    /// issued twice because `owner` is a new identity.
     package init(
         path: String, owner: NodeID, adopting: Bool = false, options: LevelDBOptions
     ) throws(StoreOpenError) {
@@ -86,13 +85,14 @@ package final class LevelDBEngine: Sendable {
         } catch { throw .store(StorageFailure("\(error)")) }
     }
 
-    /// Lets large records lie in files of their own from now on. Programs that do not know these must not open the store any more.
+    /// Enables value files for large records. Versions without support for value files must not open the store
+    /// afterward.
     package func keepValueFiles() { self.keepsFiles.store(true, ordering: .relaxed) }
 
-    /// Whether large records lie in files of their own.
+    /// Whether large records are stored in value files.
     var keepsValueFiles: Bool { self.keepsFiles.load(ordering: .relaxed) }
 
-    /// Lets writes fail for which the disk has no room, instead of waiting for some: the store is to be closed. From any thread.
+    /// Makes writes fail instead of waiting when the disk is full, so that the store can be closed. Thread-safe.
     func stopWaiting() {
         self.database.stopWaiting()
         self.values.stopWaiting()
@@ -100,22 +100,21 @@ package final class LevelDBEngine: Sendable {
 
     // MARK: - Reads
 
-    /// Looks an object up on the calling thread; blocks for a disk read when the block is not cached.
-    /// Sees every write whose reply was given. Asks LevelDB, whatever the cache of records holds. Throws when the system refuses
-    /// to read.
+    /// Reads an object from LevelDB on the calling thread, bypassing the record cache. It may block on the disk, and it
+    /// sees every acknowledged write. Throws on an I/O error.
     package func read(_ name: ObjectName, _ depth: ReadDepth) throws(StorageFailure) -> StorageOutcome {
         var scratch = ByteBuffer()
         let stored = try self.storedRecord(RecordPlace(name), scratch: &scratch)
         return try self.outcome(ofReading: stored, of: name, depth)
     }
 
-    /// The answer to a read that needs neither LevelDB nor its thread; nil for any other. From any
-    /// thread; waits at most for the lock of `RecordCache`, which nobody holds during a system call of ours.
+    /// Answers a read from the record cache, or returns nil on a miss. Any thread may call this. It waits only for the
+    /// lock of `RecordCache`, which is never held across an explicit system call.
     package func cachedOutcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
         self.cache.outcome(name, depth)
     }
 
-    /// The same for a whole record, without new memory; false when it has to be asked for.
+    /// Copies a whole cached record into `buffer`, reusing its memory. Returns false on a cache miss.
     package func copyCached(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
         self.cache.copy(name, into: &buffer)
     }
@@ -131,8 +130,8 @@ package final class LevelDBEngine: Sendable {
         return true
     }
 
-    /// As `read`, through the cache. Where it `isOneOfMany`, nil for what takes much memory. Also nil if the
-    /// record, or the wanted part of its runs, has more than `bytesMax` bytes.
+    /// Like `read`, but uses the record cache. Returns nil if the record, or the requested part of its runs, exceeds
+    /// `bytesMax` bytes. With `isOneOfMany`, it also returns nil for any read that needs much memory.
     func readThrough(
         _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer, isOneOfMany: Bool = false,
         bytesMax: Int = .max
@@ -157,12 +156,12 @@ package final class LevelDBEngine: Sendable {
         }
     }
 
-    /// As `read`, without judging the record; `scratch` is reused for the storage key.
+    /// Like `read`, but returns the record as it is stored. `scratch` is reused for the storage key.
     package func storedRecord(_ place: RecordPlace, scratch: inout ByteBuffer) throws(StorageFailure) -> StoredRecord {
         try self.storedRecord(place, scratch: &scratch, bytesMax: .max) ?? .corrupt
     }
 
-    /// Nil for a longer one.
+    /// Returns the stored record at `place`, or nil if it exceeds `bytesMax` bytes.
     func storedRecord(_ place: RecordPlace, scratch: inout ByteBuffer, bytesMax: Int) throws(StorageFailure)
         -> StoredRecord?
     {
@@ -183,7 +182,7 @@ package final class LevelDBEngine: Sendable {
         return stored
     }
 
-    /// The bytes of the value at `place`, as far as LevelDB knows; zero when it does not.
+    /// The size of the record at `place`, or zero if LevelDB has no readable value for it.
     func storedBytes(_ place: RecordPlace) throws(StorageFailure) -> Int {
         var key = ByteBuffer()
         place.setKey(&key)
@@ -191,7 +190,7 @@ package final class LevelDBEngine: Sendable {
         return ValuePlace.recordBytes(of: value)
     }
 
-    /// Answers a request that only looks at hints. Returns nil if one of them has more than `bytesMax` bytes.
+    /// Answers a read-only request for hints. Returns nil if a hint exceeds `bytesMax` bytes.
     func outcome(of hint: HintRequest, scratch: inout ByteBuffer, bytesMax: Int) throws(StorageFailure)
         -> StorageOutcome?
     {
@@ -230,7 +229,7 @@ package final class LevelDBEngine: Sendable {
     /// Objects with at least one value.
     package var keyCount: UInt64 { self.counters.keys.load(ordering: .relaxed) }
 
-    /// Figures as they stand; walks the directory once for the sizes of the files.
+    /// The current statistics. This scans the directory to add up the file sizes.
     package var figures: StorageFigures {
         var figures = StorageFigures()
         figures.keys = self.keyCount
@@ -247,7 +246,7 @@ package final class LevelDBEngine: Sendable {
         return figures
     }
 
-    /// What the Bloom filters did since the store was opened; zero unless the filter is Gyre's own.
+    /// Bloom filter statistics since the store was opened. They are zero unless Gyre's own filter is in use.
     package var filterFigures: FilterFigures {
         FilterFigures(
             checks: self.database.filter?.checks.load(ordering: .relaxed) ?? 0,
@@ -255,16 +254,16 @@ package final class LevelDBEngine: Sendable {
             falsePositives: self.counters.falsePositives.load(ordering: .relaxed))
     }
 
-    /// What the cache of records did since the store was opened.
+    /// Record cache statistics since the store was opened.
     package var cacheFigures: CacheFigures { self.cache.figures }
 
-    /// What LevelDB said when it last found a file of the store damaged; nil if it never did.
+    /// LevelDB's most recent corruption message, or nil if it has found no corruption.
     package var damage: String? { self.counters.damage }
 
-    /// What the group commits since the store was opened took.
+    /// Group commit statistics since the store was opened.
     package var commitFigures: CommitFigures { self.counters.commitFigures }
 
-    /// LevelDB's own account of its levels, for an operator.
+    /// LevelDB's human-readable statistics of its levels.
     package var levelStatistics: String { self.database.property("leveldb.stats") ?? "" }
 
     /// Rewrites all tables; blocks until done. For tests and measurements.
@@ -309,12 +308,13 @@ package final class LevelDBEngine: Sendable {
         }
         state.members = try self.body(.members, database, "the members")
         if let body = try self.body(.author, database, "the writer ID") {
-            // Without it dots might be issued under a name that a record here no longer vouches for.
+            // Without the writer ID, the node might issue dots under an ID whose sequence numbers are no longer
+            // reliable.
             guard let author = RecoveredState.author(from: body) else { throw StoreOpenError.record("the writer ID") }
             state.author = author
         }
         state.isRefilled = try self.body(.refilled, database, "the rebuild") != nil
-        // One that cannot be read is as good as none: the index is made up for once more.
+        // An unreadable marker counts as missing, which causes the expiry index to be backfilled again.
         state.hasEndings = (try? self.body(.endings, database, "the expiry index")) != nil
         state.holdsObjects = counters.objectCounts != ObjectCounts()
         state.trees = self.trees(database)
@@ -332,21 +332,23 @@ package final class LevelDBEngine: Sendable {
         state.mayHaveForgotten = try self.body(.unsynced, database, "unsynced writes") != nil
         state.ring = try self.body(.ring, database, "the ring")
         state.presence = try self.body(.presence, database, "its last contact with the cluster")
-        // What cannot be read is found out anew.
+        // These two records are recomputed if they are unreadable.
         state.bucketLeaves = try? self.body(.bucketLeaves, database, "the Merkle leaves of buckets")
         state.usage = try? self.body(.usage, database, "the usage of buckets")
         return state
     }
 
-    /// Takes another name for dots, durably, when the last life may have forgotten some that other nodes have seen, and notes what the
-    /// next one has to know about this one; nil when the name stays.
+    /// Durably switches to a new writer ID if the previous incarnation may have lost dots that other nodes have seen.
+    /// It also records whether this incarnation may lose any. Returns the new ID, or nil if the ID is unchanged.
     ///
-    /// What was cut off the log was promised to nobody if a crash has cut it; if the disk spoilt the last write
-    /// instead, that may have held the lease. Without a sync for each write, a cut of power, or a disk that failed,
-    /// takes writes that other nodes have got, and leaves a log that ends as if they had never been. A context that
-    /// names such a dot without holding it would remove it from the other disks too (docs/internals/causality.md).
-    /// Whether that happened nobody can tell from a process that was merely killed, so each life that was not stopped
-    /// counts.
+    /// Dots can be lost in two ways. First, the log may have been truncated. After a crash, the truncated write was
+    /// never acknowledged, but if the disk corrupted it instead, it may have contained the lease. Second, without an
+    /// fsync for each write, a power or disk failure can drop writes that other nodes have received, and leave no trace
+    /// in the log.
+    ///
+    /// A causal context that covers a lost dot would delete its value from the other replicas too
+    /// (docs/internals/causality.md). Such a loss cannot be distinguished from a killed process, so every unclean
+    /// shutdown counts.
     private static func beginIncarnation(_ database: LevelDB, _ options: LevelDBOptions) throws -> NodeID? {
         let mark = NodeRecord.unsynced
         let isMarked = try self.body(mark, database, "unsynced writes") != nil
@@ -364,7 +366,8 @@ package final class LevelDBEngine: Sendable {
         return author
     }
 
-    /// About how many bytes of the store are alive: as noted, or all where nothing is. `SpaceState` corrects it.
+    /// Estimates the live bytes from the recorded value, or else from the size of all tables. `SpaceState` corrects it
+    /// later.
     private static func liveBytes(_ database: LevelDB) -> Int64 {
         guard let body = try? self.body(.liveBytes, database, "the live bytes"), body.readableBytes == 8,
             let bytes = body.getInteger(at: body.readerIndex, as: Int64.self)
@@ -381,7 +384,7 @@ package final class LevelDBEngine: Sendable {
         } catch { throw StoreOpenError.record(what) }
     }
 
-    /// The checkpoints of hash trees; none when one of them is missing, because trees can be built anew.
+    /// Loads the Merkle tree checkpoints. Returns none if any is missing, because the trees can be rebuilt.
     private static func trees(_ database: LevelDB) -> [ByteBuffer] {
         guard let mark = try? self.body(.checkpoint, database, "the checkpoint"), mark.readableBytes == 4,
             let count = mark.getInteger(at: mark.readerIndex, as: UInt32.self), count <= 65_536
@@ -394,7 +397,7 @@ package final class LevelDBEngine: Sendable {
         return trees
     }
 
-    /// Notes the owner in a store that has none, which must be empty.
+    /// Records the owner of a store that has none. The store must be empty.
     private static func claim(_ database: LevelDB, owner: NodeID) throws {
         var isEmpty = true
         do {
@@ -409,7 +412,7 @@ package final class LevelDBEngine: Sendable {
 
     private static func note(_ owner: NodeID, in database: LevelDB, isNew: Bool = false) throws {
         var batch = try WriteBatch()
-        // Where nothing is, no entry is missing.
+        // The expiry index of an empty store is complete.
         if isNew { batch.put(NodeRecord.endings.key, NodeRecord.endings.value(ByteBuffer())) }
         batch.put(NodeRecord.owner.key, NodeRecord.owner.value(ByteBuffer(integer: owner.rawValue)))
         try database.write(batch, isSynced: true)

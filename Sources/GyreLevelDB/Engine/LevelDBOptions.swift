@@ -1,36 +1,35 @@
 import GyreBase
 import GyreStorage
 
-/// How much an acknowledged write has survived.
+/// Which failures an acknowledged write survives.
 package enum Durability: String, Sendable, CaseIterable {
-    /// Synced: survives power cuts.
+    /// The write is synced before it is acknowledged, so it survives a power failure.
     case always
-    /// Written, and synced within `LevelDBOptions.syncIntervalMilliseconds`: survives a killed process.
+    /// The write survives a killed process, and is synced within `LevelDBOptions.syncIntervalMilliseconds`.
     case interval
-    /// Written, and synced when the system likes: survives a killed process.
+    /// The write survives a killed process. The operating system decides when to sync it.
     case none
 }
 
 /// Which Bloom filter the tables carry.
 package enum FilterChoice: Hashable, Sendable {
-    /// Gyre's own over XXH3, with counters.
+    /// Gyre's own filter over XXH3, which keeps statistics.
     case custom(bitsPerKey: Int)
-    /// LevelDB's, for comparison; not counted.
+    /// LevelDB's filter, for comparison. It keeps no statistics.
     case builtIn(bitsPerKey: Int)
-    /// None, for comparison.
+    /// No filter, for comparison.
     case off
 }
 
-/// Settings of one LevelDB store; the defaults are the ones measured best (docs/internals/storage.md).
+/// The settings of one LevelDB store. The defaults performed best in measurements (docs/internals/storage.md).
 package struct LevelDBOptions: Sendable {
     /// The maximum number of files that LevelDB keeps open.
     private static let openFilesLimit = 50_000
 
-    /// What a reply to a write promises.
     package var durability = Durability.always
-    /// Whether updates are told of before their sync.
+    /// Whether the results of updates are reported before they are synced.
     package var sendsEarly = false
-    /// Whether a crash may take dots that other nodes have seen.
+    /// Whether a crash can lose dots that other nodes have seen.
     var mayForgetDots: Bool { self.durability != .always || self.sendsEarly }
     /// With `interval`, the longest time between a write and its sync.
     package var syncIntervalMilliseconds = 100
@@ -38,45 +37,47 @@ package struct LevelDBOptions: Sendable {
     ///
     /// A larger buffer causes more CPU cache misses per write, and a smaller one more compactions.
     package var writeBufferBytes = 8 << 20
-    /// The log grows by this many bytes ahead of its use, so that a sync writes data alone; zero lets each write make it
-    /// longer. Of use where each commit is synced.
+    /// The log is preallocated in steps of this many bytes, so that an fsync writes no metadata. Zero disables
+    /// preallocation, which helps only if every commit is synced.
     ///
     /// The zeros are really written, because the first write to a merely reserved block also changes the file's
     /// metadata. `O_DIRECT` would save CPU time, but does not make writes faster under load.
     package var logStepBytes = 1 << 20
-    /// The cache of records that were written or read last, in bytes; zero keeps none.
+    /// The size in bytes of the cache of recently written or read records. Zero disables it.
     package var recordCacheBytes = 24 << 20
-    /// The same for records that are too long for it, which stay only while they are read.
+    /// The size of the cache for records that are too large for the record cache. They stay only while they are being
+    /// read.
     package var largeCacheBytes = 0
     /// Tables are split at this size.
     ///
     /// Fewer files are open than with LevelDB's default of 2 MiB.
     package var tableBytes = 8 << 20
-    /// Data blocks are read and checked as a whole.
+    /// The size of a data block, the unit in which tables are read and checksummed.
     package var blockBytes = 2 << 10
-    /// Tables whose index and filter are kept in memory.
+    /// The number of tables whose index and filter are kept in memory.
     package var openFilesMax = 500
-    /// Tables that keep a descriptor; the others are opened for each read.
+    /// The number of tables that keep a file descriptor. The others are opened for each read.
     package var tableDescriptorsMax = 500
-    /// A file that may be removed when the disk is full; empty for none.
+    /// The path of a file that may be deleted when the disk is full, or an empty string.
     package var spareFile = ""
     /// Whether blocks are compressed with Snappy.
     ///
     /// Snappy makes no clear difference in speed, and values are often compressed already.
     package var isCompressed = false
-    /// The Bloom filter; a store opened with another choice stays readable, older tables just go without.
+    /// The Bloom filter. After a change, existing tables stay readable but their filters are ignored.
     package var filter = FilterChoice.custom(bitsPerKey: 10)
-    /// Requests that wait or are being served, at most; more are refused whole (`StorageThreads.Admission`).
+    /// The maximum number of queued and running requests. Further requests are refused (`StorageThreads.Admission`).
     package var queueMax = 65_536
-    /// Requests served in one group commit, at most, so that one commit does not hold the others up.
+    /// The maximum number of requests in a group commit, so that one commit does not delay the others.
     package var commitMax = 4_096
     /// A commit accepts no further requests once its records reach this size. A whole commit goes into one table.
     var commitBytesMax = CommitWriter.commitBytesMax
-    /// Whether the writer waits while tables pile up in level 0. Small tables come faster than `TablePace` can slow them down, and
-    /// the merge of twelve with the level below would not fit into the reserve.
+    /// Whether the writer waits while tables pile up in level 0. Small tables are produced faster than `TablePace` can
+    /// throttle them, and compacting twelve of them with level 1 would exceed the reserve.
     var waitsForMerges = false
 
-    /// Whether records of more than `storeBytesMax` lie in files beside LevelDB's. `LevelDBEngine.keepValueFiles` turns it on later.
+    /// Whether records larger than `storeBytesMax` are stored in value files. `LevelDBEngine.keepValueFiles` enables
+    /// this on an open store.
     package var keepsValueFiles = false
     package var storeBytesMax = ObjectRecord.largeBytes
 
@@ -84,17 +85,17 @@ package struct LevelDBOptions: Sendable {
     /// it does not delay the writer or the reader.
     package var shortBytesMax = 2 << 20
 
-    /// Keys and values of all hints, in bytes, at most; more are refused.
+    /// The maximum total size of the keys and values of all hints. Further hints are refused.
     package var hintBytesMax: UInt64 = 1 << 30
 
-    /// Where a sync is rare, nothing is gained by a log that is longer than what was written.
+    /// The effective preallocation step. Preallocation gains nothing if syncs are rare.
     var logStep: Int { self.durability == .always ? self.logStepBytes : 0 }
 
-    /// Shares the setting `--cache` out. Each part is taken only as data comes.
+    /// Divides the `--cache` setting among the caches. Memory is used only as they fill.
     package mutating func share(cacheBytes: Int) {
         self.recordCacheBytes = cacheBytes / 4
         self.largeCacheBytes = min(256 << 20, cacheBytes / 8)
-        // Index and filter have some 45 bytes for each block.
+        // The index and the filter take about 45 bytes per block.
         let each = self.tableBytes / self.blockBytes * 45
         self.openFilesMax = min(Self.openFilesLimit, (cacheBytes - self.recordCacheBytes - self.largeCacheBytes) / each)
     }
@@ -110,6 +111,5 @@ package struct LevelDBOptions: Sendable {
         self.waitsForMerges = true
     }
 
-    /// The defaults.
     package init() {}
 }

@@ -5,17 +5,17 @@ import Synchronization
 
 /// How much a listing may read before it is left to a thread for long requests.
 struct ListingLimits {
-    /// The most bytes of one record, without its runs.
+    /// The maximum size of one record, without its runs.
     var recordBytesMax = Int.max
-    /// The most bytes of all runs together.
+    /// The maximum total size of all runs.
     var runBytesMax = Int.max
     /// Objects whose runs have just been verified. A listing of digests does not read them again.
     var verified: Set<ObjectName> = []
 }
 
 extension LevelDBEngine {
-    /// Objects of a range in storage order, up to its limits; blocks for disk reads and does not fill the block cache. `onRecord` gets
-    /// the whole record of each that can be read. Returns nil if the scan meets damage.
+    /// Lists the objects of `range` in storage order, up to its limits. It blocks on disk reads and does not fill the
+    /// block cache. `onRecord` receives each readable record in full. Returns nil if the scan encounters corruption.
     package func list(
         _ range: ObjectRange, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
     ) throws(StorageFailure) -> ObjectPage? {
@@ -25,8 +25,8 @@ extension LevelDBEngine {
         return page
     }
 
-    /// Returns `listed`, `refused(.corrupt)` if the scan meets damage, or nil if the listing would exceed `limits`. Of a
-    /// verified journal, `onRecord` gets only the tail.
+    /// Returns `listed`, `refused(.corrupt)` if the scan encounters corruption, or nil if the listing would exceed
+    /// `limits`. For a verified journal, `onRecord` receives only the tail.
     func list(
         _ range: ObjectRange, within limits: ListingLimits, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
     ) throws(StorageFailure) -> StorageOutcome? {
@@ -62,12 +62,12 @@ extension LevelDBEngine {
         }
     }
 
-    /// What a storage key means to a listing.
+    /// How a listing classifies a storage key.
     private enum Listing {
         case before
         case entry(ObjectName)
         case unreadable
-        /// Nothing before this key is wanted.
+        /// The key is between two token ranges. The scan skips ahead to the given key.
         case between(ByteBuffer)
         case past
     }

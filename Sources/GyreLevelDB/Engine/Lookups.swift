@@ -3,10 +3,11 @@ import Glibc
 import GyreStorage
 import Synchronization
 
-/// Whether lookups wait for the disk, or find their blocks in the system's cache. Any thread; a note may be lost.
+/// Estimates whether lookups wait for the disk or hit the page cache. Any thread may use it, but concurrent samples may
+/// be lost.
 struct LookupPace: ~Copyable, Sendable {
     private static let slowNanoseconds: Int64 = 80_000
-    /// A bit for each of the last 64, set where it was slow. A mean would follow the one lookup that had lost its processor.
+    /// One bit for each of the last 64 lookups, set if it was slow. A mean would be skewed by one preempted lookup.
     private let history = Atomic<UInt64>(0)
 
     var isSlow: Bool { self.history.load(ordering: .relaxed).nonzeroBitCount >= 6 }
@@ -17,16 +18,16 @@ struct LookupPace: ~Copyable, Sendable {
     }
 }
 
-/// Threads that let one owner have many lookups under way. They are started when they are first needed. Confined to that owner.
+/// A thread pool that runs many lookups concurrently for a single owner. Its threads start on demand. Not thread-safe.
 final class Lookups {
-    /// So many are done at once, of records up to so many bytes.
+    /// The maximum number of concurrent lookups, and the maximum size of a record that they read.
     static let (widthMax, recordBytesMax) = (64, 128 << 10)
 
     private final class Desk: Sendable {
         let jobs = Mutex<[@Sendable () -> Void]>([])
         let (begun, ended) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
 
-        /// A signal without a job ends it.
+        /// Runs jobs until the semaphore is signaled without a job.
         func serve() {
             repeat { self.begun.wait() } while self.doJob()
         }
@@ -46,7 +47,7 @@ final class Lookups {
         for thread in self.threads { pthread_join(thread, nil) }
     }
 
-    /// Calls `body` for all at once, and waits for the last.
+    /// Calls `body` for all items concurrently, and waits until all calls have finished.
     func map<Item: Sendable, Found: Sendable>(
         _ items: ArraySlice<Item>, _ body: @escaping @Sendable (Item) -> Found?
     ) -> [Found?] {

@@ -2,53 +2,56 @@ import Glibc
 import GyreBase
 import GyreStorage
 
-/// Requests on their way to a storage thread: a queue with one lock.
+/// The request queue of a storage thread, which is called the consumer here.
 ///
-/// Two kinds wait apart and come in pieces, behind all that else is queued. Background requests: a comparison brings hundreds of records at
-/// once, and a client's write should wait for three milliseconds of them and not for twenty. And large writes: another thread
-/// takes them first, and hands them back prepared. What is written to one object keeps its order, and a background request comes after all writes that were
-/// there before it.
+/// Two kinds of request wait in separate lanes and are delivered in batches (pieces), after all other queued requests:
 ///
-/// `@unchecked Sendable`: everything below the pointers is touched only with the mutex held.
+/// - Background requests. Anti-entropy submits hundreds of records at once, which would delay a client's write by 20 ms
+///   instead of 3 ms.
+/// - Large writes. Another thread takes these first, prepares them and hands them back.
+///
+/// Writes to one object keep their order, and a background request follows all writes that were queued before it.
+///
+/// `@unchecked Sendable`: all mutable properties are accessed only with the mutex held.
 final class Mailbox: @unchecked Sendable {
     /// Why `take` returned.
     enum Wake: Equatable {
         /// There are requests.
         case requests
-        /// The time is up and there are none.
+        /// The deadline passed without any requests.
         case deadline
-        /// Closed, and all that was queued has been taken.
+        /// The mailbox is closed and drained.
         case closed
     }
 
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
-    /// What the thread for large writes waits on.
+    /// The thread for large writes waits on this condition.
     private let largeCondition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
     private var waiting: [StorageRequest] = []
     private var background = Lane()
     private var large = Lane()
-    /// The objects that large writes go to until `take` has them, each with how often.
+    /// The number of writes to each object that have entered the large lane and that `take` has not returned yet.
     private var largeNames: [ObjectName: Int] = [:]
-    /// The piece of large writes that was handed back, and what was prepared for them.
+    /// The piece of large writes that was handed back, and the results of preparing them.
     private var piece: [StorageRequest] = []
     private var prepared: [Int: PreparedWrite] = [:]
-    /// How many large writes `take` has given out, and with how many of them the taker is done.
+    /// The number of large writes that `take` has returned, and the number that the consumer has finished.
     private var largePassed = 0
     private var largeServed = 0
-    /// How many small ones it has given out, and when the last.
+    /// The number of small writes that `take` has returned since `takeLarge`, and when it last returned one.
     private var smallCount = 0
     private var smallMoved: Int64 = 0
-    /// Large writes give way while small ones came within so many nanoseconds; alone they take what the disk gives.
+    /// Large writes are throttled for this many nanoseconds after a small write. Otherwise they run at full disk speed.
     private static let sharedFor: Int64 = 100_000_000
-    /// What was prepared for the first request that the taker has postponed.
+    /// The prepared result for the consumer's first postponed request.
     private var longWrite: LongWrite?
-    /// Whether the taker has postponed a background request. It then takes further pieces only to reach a merge, because a
-    /// locked read may be waiting for that.
+    /// Whether the consumer has postponed a background request. It then takes further pieces only to reach a merge,
+    /// because a locked read may be waiting for that merge.
     private var hasPostponedBackground = false
     private var isAbandoned = false
     private var isClosed = false
-    /// How many requests must be there before the taker is woken; nil while it is awake.
+    /// The number of requests at which the consumer must be woken, or nil while it is awake.
     private var wakesAt: Int?
 
     init() {
@@ -70,7 +73,8 @@ final class Mailbox: @unchecked Sendable {
         self.mutex.deallocate()
     }
 
-    /// Appends those of `requests` that are reads, or those that are not. False when closed.
+    /// Appends the reads among `requests` if `reads` is true, and otherwise the writes. Returns false if the mailbox is
+    /// closed.
     func append(_ requests: [StorageRequest], reads: Bool) -> Bool {
         let isPlain = requests.arePlain(reads: reads)
         pthread_mutex_lock(self.mutex)
@@ -79,7 +83,7 @@ final class Mailbox: @unchecked Sendable {
             return false
         }
         if isPlain, self.largeNames.isEmpty {
-            // As a rule nothing waits: then none need be copied.
+            // The queue is usually empty, which avoids a copy.
             if self.waiting.isEmpty { self.waiting = requests } else { self.waiting += requests }
         } else {
             for request in requests where request.isRead == reads { self.sort(request) }
@@ -87,16 +91,19 @@ final class Mailbox: @unchecked Sendable {
         let wakes = self.wakesAt.map { self.count >= $0 } ?? false
         if wakes { self.wakesAt = nil }
         pthread_mutex_unlock(self.mutex)
-        // A signal is a system call; a taker that is awake looks again by itself.
+        // Signaling costs a system call, and a consumer that is awake checks the queue again anyway.
         if wakes { pthread_cond_signal(self.condition) }
         return true
     }
 
-    /// Moves everything queued into `requests`, which must be empty, of the background ones a piece; waits for it until `deadline`
-    /// (monotonic nanoseconds), or for ever. What is there before `earliest` waits for what else comes: until then, or until `enough`
-    /// are there, background ones counted as one. `onPrepared` gets what was prepared, by places in `requests`.
+    /// Moves all ordinary requests and one piece of background requests into `requests`, which must be empty. If
+    /// nothing is queued, it waits until `deadline` (monotonic nanoseconds), or indefinitely if that is nil.
     ///
-    /// While the taker has `postponed` requests, it is also woken by a `LongWrite`, and is not told that the mailbox is closed.
+    /// To form larger batches, it also waits until `earliest` or until `enough` requests are queued. All background
+    /// requests together count as one. `onPrepared` receives the prepared writes, keyed by their index in `requests`.
+    ///
+    /// While the consumer has `postponed` requests, a `LongWrite` also wakes it, and it is not told that the mailbox is
+    /// closed.
     func take(
         into requests: inout [StorageRequest], notBefore earliest: Int64 = 0, unless enough: Int = .max,
         until deadline: Int64?, postponed: PostponedWrites = PostponedWrites(),
@@ -117,13 +124,14 @@ final class Mailbox: @unchecked Sendable {
             if isLate { return .deadline }
             isLate = self.wait(for: 1, until: deadline)
         }
-        // While few write, others are likely to wait for the locks of this transaction, and so nothing would be gathered.
+        // With few writers, the others are probably waiting for this transaction's locks, so waiting would not grow the
+        // batch.
         var enough = if enough <= 3, case .transactions? = self.waiting.first { 0 } else { enough }
-        // These cost no sync, so there is nothing to share.
+        // Prepared merges need no fsync, so batching them gains nothing.
         if self.waiting.arePreparedMerges(in: self.waiting.indices) { enough = 0 }
         while self.count < enough, self.piece.isEmpty, Self.clock < earliest { self.wait(for: enough, until: earliest) }
         swap(&self.waiting, &requests)
-        // The node's own requests come every moment, and no client waits for them.
+        // Only writes to objects count. The node's internal requests arrive constantly, and no client waits for them.
         if requests.contains(where: { $0.written != nil }) {
             (self.smallMoved, self.smallCount) = (Self.clock, self.smallCount &+ requests.count)
         }
@@ -140,12 +148,12 @@ final class Mailbox: @unchecked Sendable {
         return .requests
     }
 
-    /// What can be taken; background requests count as one, of which the next `take` takes a piece. With the mutex held.
+    /// The number of requests that can be taken, counting all background requests as one. The mutex must be held.
     private var count: Int {
         self.waiting.count + self.piece.count + (self.hasBackgroundPiece ? 1 : 0) + (self.longWrite == nil ? 0 : 1)
     }
 
-    /// Whether a piece of background requests can be taken. With the mutex held.
+    /// Whether a piece of background requests can be taken. The mutex must be held.
     private var hasBackgroundPiece: Bool {
         self.hasPostponedBackground
             ? self.background.hasMerge(passed: self.largePassed) : self.background.hasPiece(passed: self.largePassed)
@@ -153,7 +161,7 @@ final class Mailbox: @unchecked Sendable {
 
     // MARK: - Long writes
 
-    /// Wakes the taker, whose first postponed request has been prepared.
+    /// Delivers the result of preparing the consumer's first postponed request, and wakes the consumer.
     func handBack(_ write: LongWrite) {
         pthread_mutex_lock(self.mutex)
         self.longWrite = write
@@ -170,7 +178,8 @@ final class Mailbox: @unchecked Sendable {
 
     // MARK: - Large writes
 
-    /// Waits for the next piece of large writes, which is small where it `isShared` with other writes; nil when there will be none.
+    /// Waits for the next piece of large writes. The piece is small if it shares the disk with small writes
+    /// (`isShared`). Returns nil if no more pieces will come.
     func takeLarge() -> (requests: [StorageRequest], isShared: Bool)? {
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }
@@ -185,7 +194,7 @@ final class Mailbox: @unchecked Sendable {
         return (requests, isShared)
     }
 
-    /// Lets `take` have the piece that was taken last.
+    /// Makes the last piece from `takeLarge` available to `take`, together with its prepared writes.
     func handBack(_ requests: [StorageRequest], _ prepared: [Int: PreparedWrite]) {
         pthread_mutex_lock(self.mutex)
         (self.piece, self.prepared) = (requests, prepared)
@@ -193,7 +202,8 @@ final class Mailbox: @unchecked Sendable {
         pthread_cond_signal(self.condition)
     }
 
-    /// Waits until whoever took that piece comes back for more. Returns how many small writes went by since `takeLarge`; nil if nobody will come.
+    /// Waits until the consumer has finished the piece that was handed back. Returns the number of small writes taken
+    /// since `takeLarge`, or nil if the mailbox was abandoned.
     func awaitServed() -> Int? {
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }
@@ -214,7 +224,7 @@ final class Mailbox: @unchecked Sendable {
     }
 
     private func movePiece(into requests: inout [StorageRequest]) {
-        // Small ones that waited for it go along, or a busy object would never leave the lane.
+        // Include the small writes that waited behind this piece. Otherwise a busy object would never leave the lane.
         self.large.movePiece(into: &self.piece, weightMax: 0) { $0.writtenBytes < StorageRequest.largeBytes ? 0 : nil }
         for request in self.piece {
             guard let name = request.written, let count = self.largeNames[name] else { continue }
@@ -227,8 +237,8 @@ final class Mailbox: @unchecked Sendable {
 
     // MARK: - Waiting
 
-    /// Lets the mutex go until there are `count` requests, the mailbox was closed or `moment` has come, which is then true; or for no
-    /// reason, as conditions do.
+    /// Releases the mutex and waits until `count` requests are queued, the mailbox is closed or `moment` is reached.
+    /// Spurious wakeups are possible. Returns true on timeout.
     @discardableResult
     private func wait(for count: Int, until moment: Int64? = nil) -> Bool {
         self.wakesAt = count
@@ -241,7 +251,8 @@ final class Mailbox: @unchecked Sendable {
         return pthread_cond_timedwait(self.condition, self.mutex, &time) == ETIMEDOUT
     }
 
-    /// Refuses further requests; what is queued can still be taken. After a failure it is `abandoned`: neither thread waits for the other any more.
+    /// Refuses further requests. Queued requests can still be taken. Pass `abandoned` after a failure, so that the
+    /// consumer and the thread for large writes stop waiting for each other.
     func close(abandoned: Bool = false) {
         pthread_mutex_lock(self.mutex)
         self.isClosed = true

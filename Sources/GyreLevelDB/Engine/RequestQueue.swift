@@ -3,7 +3,8 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Long requests on their way from one storage thread to another, in order. `LevelDBOptions.queueMax` limits them.
+/// A FIFO queue that passes long requests from one storage thread to another. `LevelDBOptions.queueMax` limits its
+/// length.
 final class RequestQueue: Sendable {
     private let requests = Mutex(CircularBuffer<StorageRequest>())
     private let signals = DispatchSemaphore(value: 0)

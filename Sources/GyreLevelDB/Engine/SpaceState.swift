@@ -3,18 +3,18 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Gives the disk back what records took that were overwritten or removed.
+/// Reclaims the disk space of overwritten and deleted records. Confined to the `gyre-space` thread.
 ///
-/// LevelDB merges tables when new writes come. Without them, what was deleted would stay on the disk for ever. So when the tables hold
-/// much more than what lives, and few writes come, they are merged slice by slice, in a round over the whole store. Confined to the
-/// thread `gyre-space`.
+/// LevelDB compacts only when new writes arrive, so an idle store would keep deleted data forever. When the tables are
+/// much larger than the live data and writes are few, this type runs a round, which compacts the whole store slice by
+/// slice.
 struct SpaceState {
-    /// The rule, apart from everything that it is applied to.
+    /// The compaction policy, as pure functions.
     enum Rule {
-        /// Less garbage than a memory table is worth no round.
+        /// Less garbage than the size of a memtable does not justify a round.
         static let garbageMin: Int64 = 8 << 20
 
-        /// Whether it is time for a round, when of so many bytes of tables so many are alive.
+        /// Whether a round is due, given the bytes of all tables and of the live data.
         static func isDue(tables: Int64, live: Int64) -> Bool {
             let garbage = tables - live
             return garbage >= self.garbageMin && garbage >= tables / 4
@@ -31,37 +31,38 @@ struct SpaceState {
             disk.freeBytes >= min(disk.compactionBytes / 2, UInt64(clamping: live) + 2 * disk.tableBytes)
         }
 
-        /// What lives, after a round that left `tables` and in which `made` bytes became garbage. All else that is left cannot be won, so
-        /// it counts as alive: otherwise one round would follow the other. And no more can live than there is, but for what has not
-        /// come to the tables yet.
+        /// Corrects the estimate of live bytes after a round that left `tables` bytes, and during which `made` bytes
+        /// became garbage. All other remaining bytes cannot be reclaimed, so they count as live. Otherwise rounds would
+        /// repeat forever. The estimate is capped at the size of the tables plus the data that is still in memory.
         static func live(_ counted: Int64, tables: Int64, made: Int64, memory: Int64) -> Int64 {
             min(max(counted, tables - made), tables + memory)
         }
     }
 
-    /// How long to wait between two looks, and between two slices of a round.
+    /// The pause between two checks, and between two slices of a round, in nanoseconds.
     static let lookInterval: Int64 = 1_000_000_000
     static let sliceInterval: Int64 = 50_000_000
-    /// After a round, the next one waits this many times as long as it took.
+    /// The pause after a round, as a multiple of the round's duration.
     private static let restFactor: Int64 = 4
     /// The approximate number of tables in a slice. Compacting it temporarily needs the same amount of free space.
     private static let sliceTables: Int64 = 4
-    /// LevelDB merges level 1 into level 2 by itself above this size.
+    /// Above this size, LevelDB compacts level 1 into level 2 by itself.
     private static let levelOneBytesMax = 10 << 20
-    /// How often a store on a full disk is flushed while it is written to, and while it is not.
+    /// The interval between flushes on a full disk, with and without ongoing writes.
     private static let flushInterval: Int64 = 3_000_000_000
     private static let idleFlushInterval: Int64 = 60_000_000_000
-    /// No round begins while more is written between two looks: LevelDB merges then by itself.
+    /// No round begins if more bytes are written between two checks, because LevelDB then compacts by itself.
     private static let calmBytes: Int64 = 1 << 20
-    /// So much room on the disk lasts for some seconds, whatever is written.
+    /// This much free space lasts for several seconds at any write rate.
     private static let plentyBytes: UInt64 = 8 << 30
 
     private let engine: LevelDBEngine
-    /// What is left of the round under way, the next slice last.
+    /// The remaining slices of the current round, in reverse order.
     private var slices: [(first: ByteBuffer, last: ByteBuffer)] = []
     private var madeBefore: Int64 = 0
     private var began: Int64 = 0
-    /// Whether the round began on a full disk. Clients may still be deleting then, so the next round follows without a rest.
+    /// Whether the round began on a full disk. Clients may still be deleting then, so the next round follows without a
+    /// pause.
     private var isUrgent = false
     private var restsUntil: Int64 = 0
     private var writtenBefore: Int64
@@ -70,16 +71,16 @@ struct SpaceState {
     /// Whether a view was open at the last step.
     private var hadViews = false
 
-    /// For a store that is open as long as this is used.
+    /// `engine` must stay open while this value is in use.
     init(_ engine: LevelDBEngine) {
         self.engine = engine
         self.writtenBefore = engine.counters.liveBytes.load(ordering: .relaxed)
     }
 
-    /// Looks, or does one slice, and says how long to wait until the next call, in nanoseconds.
+    /// Checks whether a round is due, or compacts one slice. Returns the delay until the next call, in nanoseconds.
     mutating func step() -> Int64 {
         let room = self.engine.room
-        // A disk that cannot be read is found out by those who need it.
+        // An I/O error is ignored here. Requests that need the disk will detect it.
         try? self.engine.sweepValues(mayWait: room.map { $0.freeBytes >= Self.plentyBytes } ?? false)
         let database = self.engine.database
         // A view keeps the input of every compaction on the disk, so a round would only take more space.
@@ -89,8 +90,9 @@ struct SpaceState {
         }
         let fullDisk = room.flatMap { $0.refusesPuts(already: true) ? $0 : nil }
         let live = self.engine.counters.liveBytes.load(ordering: .relaxed)
-        // LevelDB's own merges come first, and a disk that is nearly full has no room for both versions of a table.
-        // A slice goes ahead of LevelDB's merges and rewrites all of level 1, which would otherwise grow beyond the reserve.
+        // LevelDB's own compactions have priority, and a nearly full disk has no room for both versions of a table. A
+        // slice would run ahead of those compactions and rewrite all of level 1, which could then grow beyond the
+        // reserve.
         let isCalm =
             database.levelZeroTables <= TablePace.levelZeroCalm && database.levelOneBytes <= Self.levelOneBytesMax
         let mayMerge = isCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true
@@ -102,15 +104,15 @@ struct SpaceState {
         }
         if self.slices.isEmpty { self.beginRoundIfDue(on: fullDisk) }
         guard mayMerge, let slice = self.slices.popLast() else { return Self.lookInterval }
-        // Clients wait for the room, so the thread for tables does not rest.
+        // Clients are waiting for free space, so the compaction thread is not throttled.
         if fullDisk != nil { database.setTablesBehind(true) }
         database.compact(from: slice.first, to: slice.last)
         if self.slices.isEmpty { self.endRound() }
         return Self.sliceInterval
     }
 
-    /// Frees what LevelDB keeps until its memory table is full, which on a full disk may never happen: the log, and the input of a
-    /// merge that a reader was using when the merge ended.
+    /// Frees the files that LevelDB keeps until its memtable is full, which on a full disk may never happen. These are
+    /// the log, and any input of a compaction that a reader was still using when the compaction ended.
     private mutating func flushIfDue() {
         let commits = self.engine.counters.commits.load(ordering: .relaxed)
         let interval = commits == self.commitsAtFlush ? Self.idleFlushInterval : Self.flushInterval
@@ -124,7 +126,7 @@ struct SpaceState {
         let counters = self.engine.counters
         let live = counters.liveBytes.load(ordering: .relaxed)
         let made = counters.garbageMade.load(ordering: .relaxed)
-        // What was ever written either lives or has become garbage.
+        // Live bytes plus garbage is the total that has been written.
         let isCalm = live + made - self.writtenBefore <= Self.calmBytes
         self.writtenBefore = live + made
         guard fullDisk != nil || isCalm && Mailbox.clock >= self.restsUntil else { return }
@@ -147,13 +149,13 @@ struct SpaceState {
             live, tables: self.engine.database.tableBytes,
             made: counters.garbageMade.load(ordering: .relaxed) - self.madeBefore,
             memory: Int64(self.engine.options.writeBufferBytes) * 2)
-        // The writer goes on counting meanwhile.
+        // Add the difference, because the writer updates the counter concurrently.
         counters.liveBytes.wrappingAdd(corrected - live, ordering: .relaxed)
         let now = Mailbox.clock
         self.restsUntil = self.isUrgent ? now : now + (now - self.began) * Self.restFactor
     }
 
-    /// The whole store, the objects in `count` runs of tokens; the first slice last.
+    /// Divides the whole store into slices, with `count` token ranges for the objects. The result is in reverse order.
     private static func slices(count: Int) -> [(first: ByteBuffer, last: ByteBuffer)] {
         let step = UInt64.max / UInt64(count)
         var bounds = (0..<UInt64(count)).map { StorageKey.lowerBound(of: Token(rawValue: $0 * step)) }

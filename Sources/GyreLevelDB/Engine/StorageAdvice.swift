@@ -7,7 +7,8 @@ extension StorageFailure {
         "make sure that all other nodes are up, then move the store directory away and restart the node, "
         + "which gets a new identity and is rebuilt from the other nodes"
 
-    /// What to do about it; the store is to be moved away for damage only. LevelDB gives its errors as text.
+    /// The remedy for this failure. Only corruption calls for moving the store away. The cause is matched in the
+    /// message, because LevelDB reports errors only as text.
     package var advice: String {
         func names(_ codes: Int32...) -> Bool {
             codes.contains { self.description.contains(String(cString: strerror($0))) }

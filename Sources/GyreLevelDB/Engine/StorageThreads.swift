@@ -5,20 +5,23 @@ package import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Serves a store on threads of its own: one commits writes in groups, one prepares large ones, one looks up, one gives the disk back what is garbage.
-/// The writer and the reader each pass long requests to a further thread, and the reader passes reads of views to another.
+/// Serves a store on dedicated threads: one for group commits, one that prepares large writes, one for reads, and one
+/// that reclaims disk space. The writer and the reader each pass long requests to a further thread, and the reader
+/// passes reads of views to another.
 ///
-/// `submit` is cheap and meant for an event loop: once a tick, with all requests of the tick. Replies come back on the
-/// storage threads, a whole group in one call; whoever needs them on a loop hops. Sendable: the queues lock, the rest is
-/// atomic or never changes.
+/// `submit` is cheap. An event loop should call it once per tick, with all requests of that tick. Replies are delivered
+/// in batches on the storage threads, so the caller must hop back to its loop.
+///
+/// Sendable: the queues have locks, and everything else is atomic or immutable.
 package final class StorageThreads: Sendable {
-    /// What became of a submission.
+    /// The result of `submit`.
     package enum Admission: Equatable, Sendable {
         /// Each request will be answered, unless the store fails first.
         case queued
-        /// The first `taken` will be: with one more, more than `queueMax` would be unanswered. Ask again later for the others.
+        /// Only the first `taken` requests were accepted, because at most `queueMax` may be unanswered. Submit the
+        /// others again later.
         case full(taken: Int, queueMax: Int)
-        /// None will be answered: the store was closed or has failed.
+        /// No request will be answered, because the store was closed or has failed.
         case stopped
 
         /// How many of `count` requests need not be submitted again.
@@ -40,29 +43,31 @@ package final class StorageThreads: Sendable {
     private let viewReads = RequestQueue()
     /// Signaled when the writer has committed a `LongWrite`, or has ended.
     private let longWriteEnded = DispatchSemaphore(value: 0)
-    /// Nothing is put in; closing it ends the thread that keeps space.
+    /// This mailbox stays empty. Closing it stops the `gyre-space` thread.
     private let space = Mailbox()
     private let inFlight = Atomic<Int>(0)
     private let hasFailed = Atomic<Bool>(false)
     private let threads = Mutex<[pthread_t]>([])
     private let onReplies: @Sendable ([StorageReply]) -> Void
-    /// Gets the replies to updates ahead of their sync, with `LevelDBOptions.sendsEarly`.
+    /// Receives the replies to updates before they are synced, if `LevelDBOptions.sendsEarly` is set.
     private let onStaged: @Sendable ([StorageReply]) -> Void
     private let onFailure: @Sendable (StorageFailure) -> Void
 
-    /// A group of lookups is answered after this many, or so many bytes, so that the first need not wait for the last.
+    /// Replies to reads are delivered after this many reads or bytes, so that the first need not wait for the last.
     private static let readsPerCallMax = 16
     private static let readBytesPerCall = 256 << 10
-    /// The threads for long requests yield the processor to the others, but a client may be waiting for them too.
+    /// The nice value of the threads for long requests. It is moderate, because a client may be waiting for them too.
     private static let longNice: Int32 = 5
     private let isClosing = Atomic<Bool>(false)
     private let mayRead: @Sendable (Int) -> Bool
 
     /// Starts the threads.
     ///
-    /// `onFailure` is called at most once, when a write, a sync or a read failed: nothing is answered after that, and the
-    /// process must exit. Both callbacks run on storage threads and must not block. `mayRead` is told
-    /// how many bytes of records were just handed over, and asked again with none as long as it says no: lookups wait for whoever asked for them.
+    /// `onFailure` is called at most once, when a write, a sync or a read fails. Nothing is answered after that, and
+    /// the process must exit. The callbacks run on storage threads and must not block.
+    ///
+    /// `mayRead` provides backpressure. It receives the bytes of the records that were just delivered. While it returns
+    /// false, reads pause and it is polled with zero.
     package init(
         _ engine: LevelDBEngine, mayRead: @escaping @Sendable (Int) -> Bool = { _ in true },
         onStaged: @escaping @Sendable ([StorageReply]) -> Void = { _ in },
@@ -85,8 +90,8 @@ package final class StorageThreads: Sendable {
         }
     }
 
-    /// Hands `requests` over, or as many of the first ones as there is room for: whoever had to hand over all at once could gather
-    /// more than ever fit. Writes to one object are served in the order they were submitted.
+    /// Queues as many of `requests` as fit, from the start of the array. If it were all or nothing, a caller could
+    /// accumulate more requests than would ever fit. Writes to one object are served in the order of submission.
     package func submit(_ requests: [StorageRequest]) -> Admission {
         guard !requests.isEmpty else { return .queued }
         if self.hasFailed.load(ordering: .relaxed) { return .stopped }
@@ -101,16 +106,16 @@ package final class StorageThreads: Sendable {
         return self.enqueue(requests) ? .queued : .stopped
     }
 
-    /// False when the store was closed.
+    /// Returns false if the store is closed.
     private func enqueue(_ requests: [StorageRequest]) -> Bool {
         let reads = requests.readCount
-        // Both queues are closed together, and only by `close`, which whoever submits calls afterwards.
+        // Only `close` closes the queues. It closes both, and the submitter calls it after its last submission.
         if reads < requests.count, !self.writes.append(requests, reads: false) { return false }
         return reads == 0 || self.reads.append(requests, reads: true)
     }
 
-    /// Serves what is queued, syncs, ends the threads and waits for them. Not from a storage thread; harmless twice.
-    /// The database itself closes with the last reference to `engine`.
+    /// Serves the queued requests, syncs, and joins the threads. It is idempotent and must not be called from a storage
+    /// thread. The database closes when the last reference to `engine` is released.
     package func close() {
         self.isClosing.store(true, ordering: .relaxed)
         self.engine.stopWaiting()
@@ -123,7 +128,8 @@ package final class StorageThreads: Sendable {
             return threads
         }
         for (place, thread) in threads.enumerated() {
-            // The last one may be in the middle of a slice, which LevelDB does not break off: then it goes on without rests.
+            // The last thread may be compacting a slice, which LevelDB cannot cancel, so stop throttling the
+            // compaction.
             if place == threads.count - 1 { self.engine.database.setTablesBehind(true) }
             pthread_join(thread, nil)
         }
@@ -211,13 +217,13 @@ package final class StorageThreads: Sendable {
     /// The longest time that the writer waits for a compaction, so that a slow compaction does not block deletes.
     private static let mergeWaitMax: Int64 = 1_000_000_000
 
-    /// With level 0, a merge of this many tables of level 1 still fits into the reserve for compaction.
+    /// The number of level 1 tables that can be compacted with level 0 within the compaction reserve.
     private static let levelOneTablesMax = 12
 
-    /// Whether more writes would make the next merge of level 0 too large.
+    /// Whether more writes would make the next compaction of level 0 too large.
     ///
-    /// A compaction of a range merges level 0 again and again while new tables have higher keys than the last, as the records of
-    /// transactions do. Level 1 is not merged meanwhile, so only a pause of the writer ends its growth.
+    /// A range compaction keeps compacting level 0 while new tables have ever higher keys, as transaction records do.
+    /// Level 1 is not compacted meanwhile, so only pausing the writer stops its growth.
     private var areMergesBehind: Bool {
         let database = self.engine.database
         if self.engine.options.waitsForMerges, database.levelZeroTables > TablePace.levelZeroCalm { return true }
@@ -234,15 +240,17 @@ package final class StorageThreads: Sendable {
 
     // MARK: - On the thread for large writes
 
-    /// After a piece each small write that went by keeps the next away for `restEach` nanoseconds, but for at most so many times as long as it took.
+    /// After each piece, the thread pauses for `restEach` nanoseconds per concurrent small write. The pause is at most
+    /// `restFactor` times the duration of the piece, and at most `restMax`.
     private static let restFactor: Int64 = 3
     private static let restEach: Int64 = 1_000_000
     private static let restMax: Int64 = 150_000_000
-    /// Large writes wait no longer for tables: whatever is wrong with those, a write finds out.
+    /// The longest time that large writes wait for compaction. If compaction has failed, the write itself reports the
+    /// error.
     private static let delayMax: Int64 = 4_000_000_000
 
     private func prepareWrites() {
-        // On Linux of this thread alone.
+        // On Linux, `nice` affects only the calling thread.
         _ = nice(10)
         var preparer = WritePreparer(self.engine)
         do throws(StorageFailure) {
@@ -330,7 +338,7 @@ package final class StorageThreads: Sendable {
         if case .view = request { self.viewReads } else { self.longReads }
     }
 
-    /// On any thread. What fails is left to the reader's.
+    /// Performs a read on any thread. Returns nil on failure, so that the reader thread repeats the read.
     private func lookUp(_ request: StorageRequest) -> StorageOutcome? {
         guard case .read(_, let name, let depth) = request else { return nil }
         var scratch = ByteBuffer()
@@ -395,7 +403,7 @@ package final class StorageThreads: Sendable {
         } catch { self.fail(error) }
     }
 
-    // MARK: - On the thread that keeps space
+    // MARK: - On the thread that reclaims disk space
 
     private func keepSpace() {
         var keeper = SpaceState(self.engine)
@@ -413,10 +421,10 @@ package final class StorageThreads: Sendable {
         }
     }
 
-    // MARK: - On any
+    // MARK: - On any thread
 
     private func answer(_ replies: [StorageReply]) {
-        // A failure on the other thread means that nothing may be acknowledged any more.
+        // After a failure on any storage thread, nothing may be acknowledged.
         if self.hasFailed.load(ordering: .acquiring) { return }
         self.inFlight.wrappingSubtract(replies.count, ordering: .relaxed)
         self.onReplies(replies)

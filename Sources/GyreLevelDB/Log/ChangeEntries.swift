@@ -9,7 +9,7 @@ extension CommitWriter {
         return log.write(request) { self.removeChanges(in: $0) }
     }
 
-    /// By a scan, which also finds what lies behind a damaged entry.
+    /// Removes the change log entries in `range`. It uses a scan, which also finds the entries after a damaged one.
     private mutating func removeChanges(in range: Range<UInt64>) -> UInt64 {
         var (count, end) = (0, range.lowerBound)
         // Every entry in the range is obsolete, so a failed scan can only leave some of them on the disk.
@@ -28,7 +28,7 @@ extension CommitWriter {
 }
 
 extension LevelDBEngine {
-    /// What cannot be read is a gap, which its reader makes up for.
+    /// Reads a page of the change log. An unreadable entry appears as a gap, from which the log's reader recovers.
     func changes(from start: UInt64, bytes: Int) -> LogPage {
         func value(_ key: ByteBuffer) -> ByteBuffer? {
             guard case .value(let found)? = try? self.stored(key) else { return nil }

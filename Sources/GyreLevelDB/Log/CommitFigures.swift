@@ -1,38 +1,37 @@
 package import GyreBase
 
-/// How long group commits took, and how many writes shared one. Pure value.
+/// Statistics of the duration and size of group commits.
 package struct CommitFigures: Hashable, Sendable {
-    /// From this many nanoseconds on a commit counts as held up by LevelDB or the disk: 100 ms.
+    /// A commit that takes at least this long (100 ms) counts as stalled by LevelDB or the disk.
     package static let stallNanoseconds: Int64 = 100_000_000
 
-    /// Their durations in microseconds, syncs included.
+    /// The durations of commits, including syncs.
     package var microseconds = PowerHistogram()
-    /// Requests answered by one commit.
+    /// The number of requests per commit.
     package var writes = PowerHistogram()
-    /// Commits that were held up.
+    /// The number of stalled commits.
     package var stalls: UInt64 = 0
 
-    /// Nothing yet.
     package init() {}
 }
 
-/// One level of LevelDB in its own words, of which sizes are whole MiB. Pure value.
+/// The statistics that LevelDB reports for one level. Sizes are in whole MiB.
 package struct LevelFigures: Hashable, Sendable {
     /// The level, 0 to 6.
     package let level: Int
-    /// Its tables.
+    /// The number of tables in the level.
     package let files: UInt64
-    /// Its size, in MiB.
+    /// The size of the level.
     package let mebibytes: UInt64
-    /// Seconds spent on compactions into it since the store was opened.
+    /// The time spent on compactions into this level since the store was opened.
     package let seconds: UInt64
-    /// What these read, in MiB.
+    /// The amount of data that compactions into this level have read.
     package let readMebibytes: UInt64
-    /// What these wrote, in MiB.
+    /// The amount of data that compactions into this level have written.
     package let writtenMebibytes: UInt64
 
-    /// Reads the rows of the property `leveldb.stats`: six whole numbers each; anything else is skipped, because the text is for
-    /// people and another version of LevelDB may write another one.
+    /// Parses the rows of the property `leveldb.stats`, which have six integers each. Other lines are skipped, because
+    /// the text is meant for humans and may differ between versions of LevelDB.
     package static func read(_ text: String) -> [LevelFigures] {
         text.split(separator: "\n").compactMap { line in
             let words = line.split(separator: " ")

@@ -1,32 +1,32 @@
-/// When the next group commit may begin.
+/// Decides when the next group commit may begin. It performs no I/O and is not thread-safe.
 ///
-/// A sync costs the same for one write as for many, and the disk is often that of other nodes too. So while writes come
-/// faster than the writer could sync them one by one, a commit begins `restFactor` times as long after the one before
-/// it as commits take, or as soon as `enough` writes wait, and gathers what comes meanwhile. Whoever writes alone, or
-/// next to alone, never waits: its next write comes after the answer to this one, and nothing would be gathered.
-/// Pure; confined to its owner.
+/// An fsync costs the same for one write as for many, and other nodes often share the disk. So if writes arrive faster
+/// than they could be synced one by one, commits are spaced `restFactor` commit durations apart to form larger batches.
+/// A commit begins earlier once `enough` writes are waiting. A single client is never delayed, because it sends its
+/// next write only after the reply, so the batch would not grow.
 ///
 /// Fewer syncs also help on a host that suspends a virtual machine when its CPU and disk usage exceed its share.
 struct CommitPace {
-    /// A commit never waits for longer than this after the one before it began, in nanoseconds.
+    /// The longest delay of a commit, in nanoseconds from the start of the previous commit.
     static let restMax: Int64 = 1_000_000
-    /// So many writes need not wait for more: a sync is by then a small part of what they cost.
+    /// A batch of this size never waits, because the fsync is then only a small part of its cost.
     static let enoughMost = 16
     private static let restFactor: Int64 = 3
-    /// A pause says nothing of how fast writes come when they come.
+    /// The cap on a measured interval. An idle period says nothing about the write rate during a burst.
     private static let periodMax: Int64 = 20_000_000
-    /// Each commit moves the means by this part of the difference.
+    /// Each commit moves the moving averages by `1 / weight` of the difference.
     private static let weight: Int64 = 16
-    /// The mean of writes up to which commits carry what one client sends, in 1/1024.
+    /// Up to this average batch size, in units of 1/1024, the writes are assumed to come from a single client.
     private static let aloneMost: Int64 = 1_088
 
     private var lastBegan: Int64 = 0
-    /// Means over the last commits: from one to the next, and how long each took, in nanoseconds; the writes of each, in 1/1024.
+    /// Moving averages of the interval between commits and of their duration, in nanoseconds, and of the batch size, in
+    /// units of 1/1024.
     private var period = Self.periodMax
     private var took: Int64 = 0
     private var writes: Int64 = 1_024
 
-    /// Notes a commit of so many writes; both times on the monotonic clock, in nanoseconds.
+    /// Records a commit of `writes` writes. Both times are monotonic nanoseconds.
     mutating func note(began: Int64, ended: Int64, writes: Int) {
         let period = min(Self.periodMax, max(0, began - self.lastBegan))
         self.lastBegan = began
@@ -35,13 +35,13 @@ struct CommitPace {
         self.writes += (Int64(min(writes, 1 << 20)) * 1_024 - self.writes) / Self.weight
     }
 
-    /// So many writes need not wait for more: when as many are there as the last commits carried, all clients may be waiting already.
+    /// The batch size at which a commit begins at once. At the recent average size, all clients may already be waiting.
     var enough: Int { max(2, min(Self.enoughMost, Int((self.writes + 512) / 1_024))) }
 
-    /// The moment before which no commit should begin with what waits; in the past when there is no reason to wait.
+    /// The earliest time at which the next commit should begin. It is in the past if there is no reason to wait.
     var earliest: Int64 {
         guard self.writes > Self.aloneMost else { return self.lastBegan }
-        // Writes a second times the time that one takes, above three quarters: the writer could hardly keep up one by one.
+        // Wait only if committing each write separately would keep the writer more than 75% busy.
         guard self.took * self.writes * 4 > self.period * 1_024 * 3 else { return self.lastBegan }
         return self.lastBegan + min(Self.restMax, self.took * Self.restFactor)
     }

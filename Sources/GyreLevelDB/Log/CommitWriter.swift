@@ -3,70 +3,71 @@ package import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Turns a batch of write requests into one LevelDB write: read, merge, write, as one step each.
+/// Turns a batch of write requests into one LevelDB write. Each request reads, merges and writes its record in one
+/// step.
 ///
-/// A request sees what the ones before it in the batch do. At most one writer a store, which is why it cannot be copied;
-/// confined to one thread.
+/// A request sees the effects of earlier requests in the batch. A store has at most one writer, so this type is
+/// noncopyable. It is confined to one thread.
 package struct CommitWriter: ~Copyable {
     let engine: LevelDBEngine
     var batch: WriteBatch
-    /// Large records, which lie in files of their own.
+    /// Writes large records to value files.
     var values: ValueWriter
-    /// What was prepared for the requests that are committed next, by their places among them.
+    /// The prepared writes for the next requests to be committed, keyed by request index.
     var prepared: [Int: PreparedWrite] = [:]
-    /// That of the request under way, until its record is taken.
+    /// The prepared write for the current request, until it is adopted or declined.
     var offer: PreparedWrite?
     /// Long requests, and those that wait for them.
     private(set) var postponed = PostponedWrites()
-    /// What was prepared for the next request, which had been postponed.
+    /// The prepared result for the next request, which had been postponed.
     private(set) var longWrite: LongWrite?
     private let postponesLongWrites: Bool
-    /// Whether the request under way has turned out to be long.
+    /// Whether the current request has turned out to be long.
     private var isPostponing = false
-    /// Journals whose runs the commit under way has changed, so that LevelDB does not know them yet.
+    /// Journals whose runs the current commit has changed. LevelDB does not have these changes yet.
     var runsChanged: Set<ObjectName> = []
-    /// What is dead or will be, by when.
+    /// The index of deleted and expiring objects, ordered by time.
     var endings = ExpiryIndex()
-    /// What the commit under way has written and the cache does not keep; nil where something was taken away.
+    /// The records that the current commit has written and that are not in the cache. A nil value stands for a removal.
     var overlay: [RecordPlace: ObjectRecord?] = [:]
     var changes: ChangeLog
     var counts: ObjectCounts
     var hints: HintTotals
-    /// Whether checkpoints of hash trees are marked as true.
+    /// Whether the Merkle tree checkpoints are marked as valid.
     private var hasTrees: Bool
     private var ceiling: UInt64
     var keyScratch = ByteBuffer()
     var entryScratch = ByteBuffer()
     var batchBytes = 0
     private var tablePace: TablePace
-    /// Written since `takeMergeCheck` was last true.
+    /// The bytes written since `takeMergeCheck` last returned true.
     private var uncheckedBytes = 0
     private var log: LogWriter
     private var unnotedBytes = 0
     private static let liveBytesStep = 1 << 20
-    /// Whether the commit under way keeps a document.
+    /// Whether the current commit stores one of the node's documents, which must always be synced.
     private var mustSync = false
-    /// Looks up what comes by the page; made when the commit under way first needs it.
+    /// Looks up consecutive objects with one cursor. It is created when the current commit first needs it.
     var walk: RecordWalk?
     var mayWalk = false
-    /// What was looked up ahead for the commit under way.
+    /// The records that `lookAhead` has prefetched for the current commit.
     var ahead: [ObjectName: StoredRecord] = [:]
-    /// The same for its next requests, on a slow disk.
+    /// The records that `lookUpTogether` has prefetched for the next requests, if the disk is slow.
     var together: [ObjectName: StoredRecord] = [:]
     let lookups = Lookups()
-    /// Commits that do without, as a walk was slow.
+    /// The number of commits that will not use a walk, because a recent walk was slow.
     var commitsWithoutWalk = 0
-    /// The cache is told of so many writes ahead.
+    /// The number of upcoming writes whose cache entries are prefetched together.
     private static let expectedMost = 32
 
-    /// The default of `LevelDBOptions.commitBytesMax`; LevelDB's own batches end at 4 GiB.
+    /// The default of `LevelDBOptions.commitBytesMax`. LevelDB itself limits a batch to 4 GiB.
     package static let commitBytesMax = 8 << 20
 
     /// The record of a journal without its runs is shorter than this, unless its causal context is unusually long.
     static let tailBytesMax = 32 << 10
 
-    /// A writer of `engine`, which must have no other. If it `postponesLongWrites`, its owner must prepare the first of
-    /// the `postponed` requests and then call `resume`.
+    /// Creates the only writer of `engine`. With `postponesLongWrites`, the owner must prepare the first of the
+    /// `postponed` requests and then call `resume`.
     package init(_ engine: LevelDBEngine, postponesLongWrites: Bool = false) throws(StorageFailure) {
         self.engine = engine
         self.postponesLongWrites = postponesLongWrites
@@ -84,11 +85,11 @@ package struct CommitWriter: ~Copyable {
     /// True when something was written and not yet synced.
     package var needsSync: Bool { self.log.hasUnsynced }
 
-    /// Does `requests` from index `start` on, in order, as one atomic write, and appends a reply to each; returns when they
-    /// are as durable as the store's setting says. The index it returns is where the next commit goes on: a commit ends
-    /// early at `commitMax` requests or `commitBytesMax` bytes. A request that is postponed gets no reply yet.
+    /// Executes `requests` from index `start` on, in order, as one atomic write, and appends their replies. It returns
+    /// once they are as durable as the store's setting requires. A postponed request gets no reply yet.
     ///
-    /// After an error nothing may be acknowledged any more.
+    /// A commit ends early at `commitMax` requests or `commitBytesMax` bytes. The result is the index at which the next
+    /// commit continues. After an error, nothing may be acknowledged.
     package mutating func commit(
         _ requests: [StorageRequest], from start: Int, into replies: inout [StorageReply],
         beforeSync: ([StorageReply]) -> Void = { _ in }
@@ -104,8 +105,8 @@ package struct CommitWriter: ~Copyable {
             if (index - start).isMultiple(of: Self.expectedMost) {
                 self.engine.cache.expect(requests.writtenTokens(in: (index..<end).prefix(Self.expectedMost)))
             }
-            // A listing that takes its place among the writes must see those before it, and so must the walk of a removal: both
-            // begin a commit.
+            // An ordered listing and a removal read only the disk, but must see all earlier writes. Each therefore
+            // begins a new commit.
             let request = requests[index]
             if request.seesDiskOnly, self.batch.count > 0 { break }
             if index >= lookedAhead, end - index > 1, self.engine.lookupPace.isSlow {
@@ -139,7 +140,8 @@ package struct CommitWriter: ~Copyable {
             return index
         }
         self.noteLiveBytes(after: Self.liveBytesStep)
-        // The node's own documents and its lease are few, and others act on what they say.
+        // The node's documents and its lease are always synced, because they change rarely and other nodes rely on
+        // them.
         let isSynced = awaitsSync || self.mustSync || self.ceiling != ceilingBefore
         if isSynced, self.engine.options.sendsEarly { beforeSync(replies) }
         try self.values.flush(isSynced: isSynced)
@@ -152,11 +154,12 @@ package struct CommitWriter: ~Copyable {
         return index
     }
 
-    /// Whether the replies to the commit under way, which consists of the requests in `range`, promise a sync.
+    /// Whether the current commit, which consists of the requests in `range`, must be synced before it is acknowledged.
     private func awaitsSync(_ requests: [StorageRequest], in range: Range<Int>) -> Bool {
         guard self.engine.options.durability == .always else { return false }
         guard requests.arePreparedMerges(in: range), self.engine.database.syncsEarlierLogs else { return true }
-        // The log must not name a value that is not on disk, and the space of a replaced value is freed without a sync.
+        // The log must not refer to a value that is not on disk, and the space of a replaced value is freed without a
+        // sync.
         return self.values.hasChanges
     }
 
@@ -166,7 +169,7 @@ package struct CommitWriter: ~Copyable {
         counters.garbageMade.wrappingAdd(Int64(self.batch.garbageBytes), ordering: .relaxed)
         counters.commits.wrappingAdd(1, ordering: .relaxed)
         counters.committedWrites.wrappingAdd(UInt64(self.batch.count), ordering: .relaxed)
-        // Keys and what LevelDB adds to each entry, besides the values.
+        // The 64 bytes per entry account for the key and LevelDB's overhead.
         let written = self.batchBytes - self.values.bytes + self.batch.count * 64
         self.uncheckedBytes += written
         self.values.end()
@@ -178,28 +181,28 @@ package struct CommitWriter: ~Copyable {
         for place in self.overlay.keys where place.target == nil { self.engine.cache.forget(place.name) }
         self.engine.cache.endCommit()
         if !self.overlay.isEmpty { self.overlay.removeAll(keepingCapacity: self.overlay.count <= 1_024) }
-        // A scratch that one huge record has made large is not kept for ever.
+        // Release the scratch buffer if a huge record has enlarged it.
         if self.entryScratch.capacity > 1 << 20 { self.entryScratch = ByteBuffer() }
     }
 
-    /// True each time that half a memory table has been written.
+    /// Returns true each time that half a memtable has been written.
     mutating func takeMergeCheck() -> Bool {
         guard self.uncheckedBytes >= self.engine.options.writeBufferBytes / 2 else { return false }
         self.uncheckedBytes = 0
         return true
     }
 
-    /// `TablePace.takeDelay`.
+    /// See `TablePace.takeDelay`.
     mutating func takeDelay() -> Int64 { self.tablePace.takeDelay() }
 
-    /// Syncs what was written without; LevelDB syncs its log with the next write that asks for it, an empty one too.
+    /// Syncs all unsynced writes. An empty synced write suffices to make LevelDB sync its log.
     package mutating func sync() throws(StorageFailure) {
         guard self.log.hasUnsynced else { return }
         try self.values.sync()
         try self.log.write(self.batch, isSynced: true)
     }
 
-    /// Syncs, and notes that nothing is missing; the last thing that a writer does.
+    /// Syncs and records a clean shutdown. This must be the writer's last call.
     package mutating func end() throws(StorageFailure) {
         if self.engine.options.mayForgetDots { self.batch.delete(NodeRecord.unsynced.key) }
         self.noteLiveBytes(after: 1)
@@ -209,8 +212,8 @@ package struct CommitWriter: ~Copyable {
         self.batch.clear()
     }
 
-    /// Notes how much of the store lives when so many bytes have come or gone since it was noted. After a crash it is off by as much,
-    /// which costs nothing but a late or a needless look at the tables.
+    /// Stores the estimate of live bytes once `bytes` bytes have been added or removed since it was last stored. A
+    /// crash can leave the estimate off by that much, which only causes a late or unnecessary check for garbage.
     private mutating func noteLiveBytes(after bytes: Int) {
         let (new, old) = (self.batch.recordBytes, self.batch.garbageBytes)
         self.unnotedBytes += new + old
@@ -228,12 +231,12 @@ package struct CommitWriter: ~Copyable {
         return self.postponed.requests
     }
 
-    /// The request under way is postponed if it has to read, write or remove more bytes.
+    /// The current request is postponed if it has to read, write or remove more than this many bytes.
     var shortBytesMax: Int {
         self.postponesLongWrites && self.longWrite == nil ? self.engine.options.shortBytesMax : .max
     }
 
-    /// Gives up the request under way, which must not have changed anything yet.
+    /// Postpones the current request, which must not have changed anything yet.
     mutating func postpone() -> StorageOutcome? {
         self.isPostponing = true
         return nil
@@ -250,7 +253,7 @@ package struct CommitWriter: ~Copyable {
         return try self.outcome(of: request)
     }
 
-    /// Nil for a request that is postponed, or has to wait for the next commit.
+    /// Executes a request. Returns nil if it is postponed or has to wait for the next commit.
     private mutating func outcome(of request: StorageRequest) throws(StorageFailure) -> StorageOutcome? {
         switch request {
         case .read(_, let name, let depth):
@@ -331,7 +334,7 @@ package struct CommitWriter: ~Copyable {
         }
     }
 
-    /// Puts the checkpoints of hash trees into the batch, and the mark that says that they are true.
+    /// Adds the Merkle tree checkpoints to the batch, together with the marker that declares them valid.
     private mutating func keep(_ trees: [ByteBuffer]) {
         for (number, tree) in trees.enumerated() {
             let key = StorageKey.checkpoint(UInt32(number))
@@ -342,14 +345,14 @@ package struct CommitWriter: ~Copyable {
         self.hasTrees = true
     }
 
-    /// Takes the mark away in the same write that makes the checkpoints untrue.
+    /// Deletes the checkpoint marker, in the same batch as the change that makes the checkpoints stale.
     mutating func forgetTrees() {
         guard self.hasTrees else { return }
         self.batch.delete(NodeRecord.checkpoint.key)
         self.hasTrees = false
     }
 
-    /// What the hint at `place` counts for in the backlog; nil when there is none.
+    /// The size that the hint at `place` contributes to the backlog, or nil if there is no hint.
     mutating func bytes(of place: RecordPlace, _ stored: StoredRecord) throws(StorageFailure) -> Int? {
         switch stored {
         case .absent: nil

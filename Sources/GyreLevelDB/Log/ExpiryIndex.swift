@@ -4,13 +4,13 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// The writer's part in the index of what is dead or will be (`StorageTable.endings`): each entry changes in the same write as its
-/// record.
+/// Maintains the index of deleted and expiring objects (`StorageTable.endings`). Each entry changes in the same write
+/// as its record. Confined to the writer.
 ///
-/// A program that does not know the index leaves it out of date. So an entry counts only as far as the record says the same, and
-/// `CommitWriter` mends what it finds wrong. Confined to the writer.
+/// An older version without the index leaves it stale. An entry is therefore valid only if the record agrees with it,
+/// and `CommitWriter` repairs the mismatches that it finds.
 struct ExpiryIndex {
-    /// What an entry says: the object `name` has `ending`, by the record with `digest`.
+    /// An index entry: the object `name` has `ending`, according to its record with `digest`.
     struct Entry {
         let name: ObjectName
         let ending: Ending
@@ -18,12 +18,12 @@ struct ExpiryIndex {
     }
 
     private var key = ByteBuffer()
-    /// No object that expires has an earlier ending. LevelDB passes over what was removed and is not merged yet entry by entry, and
-    /// those are all at the front, where each look for expired objects begins.
+    /// A lower bound on the endings of expiring objects, at which scans for expired objects begin. Without it, LevelDB
+    /// would step over each deleted entry at the front of the index that has not been compacted yet.
     private(set) var firstExpiry = Ending.firstExpiry
 
-    /// Whether an entry comes or goes when `record` takes the place of what was `stored`. Living objects without an expiry have none, so the
-    /// usual put is done with this look.
+    /// Whether replacing `stored` with `record` can change the index. Live objects without an expiry have no entry, so
+    /// a typical put needs only this check.
     @inline(__always)
     static func concerns(_ stored: StoredRecord, _ record: ObjectRecord) -> Bool {
         if record.versionCount != 1 || record.hasExpiry { return true }
@@ -31,12 +31,12 @@ struct ExpiryIndex {
         return old.versionCount != 1 || old.hasExpiry
     }
 
-    /// The record of `name`, so far what was `stored`, becomes `record`, or goes with nil.
+    /// Updates the index when `record` replaces `stored`. A nil `record` means that the object is removed.
     mutating func replace(
         _ name: ObjectName, _ stored: StoredRecord, with record: ObjectRecord?, in batch: inout WriteBatch
     ) {
         let new = record.flatMap { Ending(of: $0) }
-        // What a corrupt record was entered as nobody knows; such an entry goes when it is found.
+        // The entry of a corrupt record is unknown. It is removed when a listing finds it.
         if case .present(let old) = stored, let before = Ending(of: old) {
             if before != new { self.remove(name, before, in: &batch) }
             batch.garbageBytes += StorageKey.targetBytes + RecordPlace(name).bytes + 8
@@ -44,7 +44,7 @@ struct ExpiryIndex {
         if let record, let new { self.put(name, new, record.digest, in: &batch) }
     }
 
-    /// Enters that `name` has `ending`.
+    /// Adds the entry for `name` and `ending`.
     mutating func put(_ name: ObjectName, _ ending: Ending, _ digest: RecordDigest, in batch: inout WriteBatch) {
         if ending != .deleted { self.firstExpiry = min(self.firstExpiry, ending) }
         self.setKey(name, ending)
@@ -53,14 +53,14 @@ struct ExpiryIndex {
         batch.put(self.key, keyBytes: keyBytes)
     }
 
-    /// Takes away the entry that says that `name` has `ending`.
+    /// Removes the entry for `name` and `ending`.
     mutating func remove(_ name: ObjectName, _ ending: Ending, in batch: inout WriteBatch) {
         self.setKey(name, ending)
         batch.delete(self.key)
     }
 
-    /// The first entries of `range`, one more than it asks for when there are more; or else what lies behind the range.
-    /// Returns nil if the scan meets damage.
+    /// Returns the first entries of `range`, plus one if more exist. If the scan reaches the end of the range, `behind`
+    /// is the first position after it. Returns nil if the scan encounters corruption.
     mutating func entries(_ range: EndingRange, of engine: LevelDBEngine) throws(StorageFailure) -> (
         found: [Entry], behind: EndingPlace?
     )? {
@@ -69,10 +69,11 @@ struct ExpiryIndex {
         var first: Ending?
         let isIntact = try engine.scan(from: self.start(of: range)) { key, value in
             guard key.first == StorageTable.endings.rawValue else { return .end }
-            // No key that was written here is unreadable, and a spoilt one says nothing.
+            // Only a corrupt key fails to decode, and it carries no usable information.
             guard let (ending, name) = try? StorageKey.ending(from: ByteBuffer(bytes: key)) else { return .next }
             if first == nil { first = ending }
-            // The object that a question goes on after is no part of the range and has others behind it.
+            // A tombstone scan resumes at the last object of the previous page, which is outside the range but does not
+            // end it.
             guard range.contains(name, ending) else {
                 guard ending != .deleted else { return .next }
                 behind = EndingPlace(ending, name)
@@ -119,9 +120,10 @@ struct ExpiryIndex {
 }
 
 extension CommitWriter {
-    /// Answers from the index, after everything was synced: whoever collects tombstones relies on that none comes back to life.
+    /// Lists entries of the expiry index. Except for `passed`, it syncs first, because tombstone collection relies on a
+    /// crash not undoing a listed delete.
     ///
-    /// Each entry costs a look at its record, but for `passed`. One that is out of date is taken away and not shown.
+    /// Except for `passed`, each entry is also checked against its record. Stale entries are removed and not listed.
     mutating func list(_ range: EndingRange) throws(StorageFailure) -> StorageOutcome {
         var isOfIndex = false
         if case .passed = range { isOfIndex = true } else { try self.sync() }
@@ -131,7 +133,7 @@ extension CommitWriter {
         if range.isOfTombstones { self.mayWalk = true }
         var page = ObjectPage()
         if isOfIndex { page.nextEnding = behind }
-        // A record that could not be read leaves its entry behind.
+        // A corrupt record can leave a stale entry, so the index is trusted only if no corruption was seen.
         let isTrusted = isOfIndex && self.engine.counters.corruptRecords.load(ordering: .relaxed) == 0
         for entry in entries.prefix(range.countMax) {
             guard !isTrusted else {
@@ -139,7 +141,7 @@ extension CommitWriter {
                 continue
             }
             let stored = try self.current(RecordPlace(entry.name))
-            // An equal digest spares the look into the record.
+            // If the digest matches, the record need not be decoded.
             if case .present(let record) = stored, record.digest == entry.digest || Ending(of: record) == entry.ending,
                 let listed = ListedObject(entry.name, stored, range.shape)
             {
@@ -155,8 +157,9 @@ extension CommitWriter {
         return .listed(page)
     }
 
-    /// Lists objects. An ordered listing, as those are that read through the whole store from time to time, also enters what an older
-    /// program has left out of the index, and collections with hidden numbers, which would otherwise cost each write an entry.
+    /// Lists objects. An ordered listing, such as the periodic scan of the whole store, also adds missing index
+    /// entries. These are the entries that an older version omitted, and those of collections with hidden numbers,
+    /// which would otherwise cost an index update on every write.
     mutating func list(_ range: ObjectRange) throws(StorageFailure) -> StorageOutcome? {
         guard range.isOrdered else { return try self.engine.list(range, within: ListingLimits()) }
         var limits = ListingLimits(runBytesMax: self.shortBytesMax)

@@ -1,25 +1,28 @@
 import Glibc
 import GyreSystem
 
-/// Cuts off what a crash left at the end of LevelDB's write-ahead logs, before LevelDB reads them.
+/// Truncates incomplete writes from the end of LevelDB's write-ahead logs, before LevelDB reads them.
 ///
-/// A log is longer than what was written to it (`CLevelLog`), so after a crash it ends in zeros, and before them may stand a
-/// write that was under way: some of its pages, in any order. LevelDB takes the end of a file in mid-record for such a write,
-/// and anything else that does not fit for damage, which it refuses to open.
+/// Logs are preallocated (`CLevelLog`), so after a crash a log ends in zeros. These may follow a torn write, of which
+/// any subset of pages reached the disk. LevelDB recognizes a torn write only if the file ends in the middle of a
+/// record. It treats any other invalid record as corruption and refuses to open the store.
 ///
-/// The two can be distinguished because there is one writer. It either begins a write after the previous one is synced, or
-/// says in an `UnsyncedMarker` how many changes are not synced yet. An invalid record is therefore damage if a later write
-/// shows that it had been synced, and otherwise ends the log. A damaged log does not open. A value may hold bytes
-/// that look like the beginning of a write, so one counts only if LevelDB would have numbered it as it is.
-/// The format of logs: LevelDB, `doc/log_format.md`; that of writes: `db/write_batch.cc`.
+/// Torn writes and corruption can be distinguished because there is one writer. It either begins a write after the
+/// previous one is synced, or records the number of unsynced changes in an `UnsyncedMarker`. An invalid record is
+/// therefore corruption if a later write shows that it had been synced, and otherwise ends the log. A corrupt log does
+/// not open. A value may contain bytes that resemble the start of a write, so a later write counts only if its sequence
+/// number is plausible.
+///
+/// LevelDB describes the format of logs in `doc/log_format.md`, and the format of writes in `db/write_batch.cc`.
 enum LogTail {
-    /// Records never cross the border of two blocks.
+    /// The size of a log block. Records never cross a block boundary.
     static let blockBytes = 32 << 10
-    /// Checksum, length and type.
+    /// The size of a record's header: checksum, length and type.
     static let headBytes = 7
-    /// What each write begins with: the number of its first change (8 bytes) and how many changes it has (4), little-endian.
+    /// The size of a write's header: the first sequence number (8 bytes) and the number of changes (4), both
+    /// little-endian.
     static let writeHeadBytes = 12
-    /// Logs above this size are left as they are: no log of ours becomes that long, since it is replaced when the write
+    /// Larger logs are left untouched. Gyre's logs never grow this large, because a log is replaced when the write
     /// buffer is full.
     static let logBytesMax = 1 << 30
 
@@ -29,7 +32,7 @@ enum LogTail {
         case middle = 3
         case last = 4
 
-        /// Whether a write begins with it.
+        /// Whether a record of this kind begins a write.
         var begins: Bool { self == .full || self == .first }
     }
 
@@ -50,7 +53,7 @@ enum LogTail {
         /// The sequence number of the first change.
         let number: UInt64
         let count: UInt32
-        /// The number in its `UnsyncedMarker`, if it has one.
+        /// The count in the write's `UnsyncedMarker`, if it has one.
         let unsyncedChanges: UInt64?
 
         /// Whether this write began after the change with the sequence number `change` was synced. That number is nil for
@@ -64,8 +67,8 @@ enum LogTail {
         }
     }
 
-    /// Shortens every log in `directory` to its last whole write. A directory without any is no error. The number of bytes
-    /// of writes that were cut off; not of the zeros behind them.
+    /// Truncates every log in the directory after its last complete write. A directory without logs is not an error.
+    /// Returns the number of bytes that were removed, not counting trailing zeros.
     static func cut(inDirectory path: String) throws(FileError) -> Int {
         guard let directory = opendir(path) else { return 0 }
         defer { closedir(directory) }
@@ -87,13 +90,13 @@ enum LogTail {
         guard fstat(descriptor, &status) == 0 else { throw FileError("stat", path) }
         let count = Int(status.st_size)
         guard count > 0, count <= self.logBytesMax else { return 0 }
-        // Read and not mapped: a sector that cannot be read is then an error and not a signal.
+        // The log is read instead of mapped, so that an unreadable sector causes an error and not a signal.
         let bytes = try Files.read(path, bytesMax: count) ?? []
         let end: Int
         switch bytes.withUnsafeBytes({ self.verdict(on: $0) }) {
         case .ends(let position): end = position
         case .damaged(let position):
-            // LevelDB takes a record without a length and a type for preallocated space, and silently skips its block.
+            // LevelDB treats a record with zero length and type as preallocated space, and silently skips its block.
             guard bytes.dropFirst(position + 4).starts(with: [0, 0, 0]) else { return 0 }
             throw FileError("recover", path, because: "the log is corrupt: synced writes at byte \(position) are lost")
         }
@@ -104,7 +107,7 @@ enum LogTail {
         return remains
     }
 
-    /// How long the log is without the write that was cut off; all of it when it is whole, or damaged elsewhere.
+    /// The length of the log without its torn write. For a corrupt log, this is the full length.
     static func end(of log: UnsafeRawBufferPointer) -> Int {
         if case .ends(let position) = self.verdict(on: log) { position } else { log.count }
     }
@@ -113,7 +116,7 @@ enum LogTail {
         var position = 0
         var whole = 0
         var isWithin = false
-        /// The number of the first change after the last whole write.
+        /// The sequence number of the first change after the last complete write.
         var number: UInt64?
         var next: UInt64?
         while true {
@@ -133,7 +136,7 @@ enum LogTail {
         return self.wasSynced(at: position, number: number, in: log) ? .damaged(at: position) : .ends(at: whole)
     }
 
-    /// The record at `position`, if it is one, with the right checksum.
+    /// The record at `position`, or nil if there is no valid record with a correct checksum.
     private static func record(at position: Int, in log: UnsafeRawBufferPointer) -> Record? {
         guard position + self.headBytes <= log.count else { return nil }
         guard let kind = Kind(rawValue: log[position + 6]) else { return nil }
@@ -148,7 +151,8 @@ enum LogTail {
         return Record(kind: kind, start: position + self.headBytes, end: end)
     }
 
-    /// The head of the write that begins with `record`, which may span several records; nil when they are not there.
+    /// The header of the write that begins with `record`. It may span several records, and is nil if one of them is
+    /// missing.
     private static func head(of record: Record, in log: UnsafeRawBufferPointer) -> WriteHead? {
         let wanted = self.writeHeadBytes + UnsyncedMarker.bytes
         var bytes = Array(log[record.start..<record.end].prefix(wanted))
@@ -170,8 +174,8 @@ enum LogTail {
         }
     }
 
-    /// Whether a write anywhere after `position` began when the write at `position` had been synced. The lengths in that
-    /// write cannot be trusted, so every byte is tried. `number` is that of its first change, if it is known.
+    /// Whether any later write began after the write at `position` had been synced. The lengths in the invalid write
+    /// cannot be trusted, so every offset is tried. `number` is the first sequence number of that write, if known.
     private static func wasSynced(at position: Int, number: UInt64?, in log: UnsafeRawBufferPointer) -> Bool {
         var candidate = position + 1
         while candidate + self.headBytes <= log.count {

@@ -7,18 +7,19 @@ import Synchronization
 extension CommitWriter {
     /// Fewer deletes than this are looked up one by one.
     private static let deletesLeast = 16
-    /// A longer record is none of a delete, or of one that is rare.
+    /// Records of deletes are rarely longer than this, so longer records are not examined.
     private static let tombstoneBytesMost = 256
-    /// What is looked up ahead stays in memory until the commit ends; from so many bytes on, the others are looked up one by one.
+    /// Prefetched records stay in memory until the commit ends. Beyond this many bytes, the rest are looked up one by
+    /// one.
     private static let aheadBytesMost = 4 << 20
     private static let commitsAfterSlowWalk = 256
 
-    /// What stands at `place`, the commit under way included; with `onDisk`, whatever memory holds of what was there before it.
+    /// The record at `place`, including changes by the current commit. With `onDisk`, the record cache is bypassed.
     mutating func current(_ place: RecordPlace, onDisk: Bool = false) throws(StorageFailure) -> StoredRecord {
         try self.current(place, onDisk: onDisk, bytesMax: .max) ?? .corrupt
     }
 
-    /// The same, or nil if more than `bytesMax` bytes would have to be read from disk.
+    /// Like `current(_:onDisk:)`, but returns nil if more than `bytesMax` bytes would have to be read from disk.
     mutating func current(_ place: RecordPlace, onDisk: Bool = false, bytesMax: Int) throws(StorageFailure)
         -> StoredRecord?
     {
@@ -38,7 +39,7 @@ extension CommitWriter {
         return try self.engine.storedRecord(place, scratch: &self.keyScratch, bytesMax: bytesMax)
     }
 
-    /// As far as a walk can tell what stands under `name`.
+    /// Looks up `name` with the walk. Returns nil if the walk is disabled or has given up.
     private mutating func walked(_ name: ObjectName, bytesMax: Int) throws(StorageFailure) -> StoredRecord? {
         guard self.mayWalk, self.commitsWithoutWalk == 0 else { return nil }
         if self.walk == nil { self.walk = try RecordWalk(self.engine) }
@@ -56,7 +57,8 @@ extension CommitWriter {
         if !self.ahead.isEmpty { self.ahead.removeAll(keepingCapacity: true) }
     }
 
-    /// Asks the disk at once for what clients' writes replace. LevelDB does not change meanwhile: this is its only writer.
+    /// Concurrently prefetches the records that client writes will replace. LevelDB cannot change meanwhile, because
+    /// this is its only writer.
     mutating func lookUpTogether(_ requests: ArraySlice<StorageRequest>) {
         var names: [ObjectName] = []
         for request in requests where !request.isBackground && request.writtenBytes < StorageRequest.largeBytes {
@@ -75,10 +77,10 @@ extension CommitWriter {
         for (name, stored) in zip(names, found) { self.together[name] = stored }
     }
 
-    /// Looks up what a commit deletes, in storage order and along one cursor, if it deletes much.
+    /// If a commit has many deletes, prefetches their records in storage order with one cursor.
     ///
-    /// Whoever clears a bucket deletes page after page of neighbours, several pages at the same time. Looked up alone, each of them would
-    /// read the block that it shares with the others.
+    /// Clearing a bucket deletes several pages of adjacent keys at a time. Separate lookups would read their shared
+    /// blocks repeatedly.
     mutating func lookAhead(_ requests: ArraySlice<StorageRequest>) throws(StorageFailure) {
         guard requests.count >= Self.deletesLeast else { return }
         var names: [ObjectName] = []
@@ -98,7 +100,7 @@ extension CommitWriter {
         var walk = try RecordWalk(self.engine)
         var bytes = 0
         for name in names where bytes < Self.aheadBytesMost {
-            // A record that cannot be read is judged where it is looked up alone.
+            // A corrupt record is skipped here and handled by its individual lookup.
             switch try walk.storedRecord(name, bytesMax: self.shortBytesMax) {
             case nil, .corrupt: continue
             case .absent: self.ahead[name] = .absent

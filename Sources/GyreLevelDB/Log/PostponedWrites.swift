@@ -7,7 +7,7 @@ import GyreStorage
 /// requests. Nothing changes the objects of the first request while it is here.
 struct PostponedWrites {
     private(set) var requests: [StorageRequest] = []
-    /// Whether one of them is a background request.
+    /// Whether any postponed request is a background request.
     private(set) var hasBackground = false
     /// The objects whose later writes must wait.
     private var names: Set<ObjectName> = []

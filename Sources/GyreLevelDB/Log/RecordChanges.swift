@@ -10,7 +10,7 @@ extension CommitWriter {
         self.values.release(place)
     }
 
-    /// Decides over what stands at `place` and puts what is to stand there into the batch.
+    /// Applies `decide` to the record at `place`, and adds the resulting record to the batch.
     mutating func change(
         _ place: RecordPlace, at wall: WallTime = WallTime(milliseconds: 0),
         mayKeepValue: @autoclosure () -> Bool = false, _ decide: (StoredRecord) -> RecordDecision
@@ -96,7 +96,7 @@ extension CommitWriter {
         return nil
     }
 
-    /// Puts the record into a file of large ones, and where it lies there behind the key in `entryScratch`.
+    /// Stores the record in a value file, and appends its location to the key in `entryScratch`.
     private mutating func putApart(_ record: ObjectRecord, at place: RecordPlace) throws(StorageFailure) {
         let found: ValuePlace
         if let offer = self.offer.take() {
@@ -111,7 +111,7 @@ extension CommitWriter {
         self.batch.put(found.entry(of: place.name), keyBytes: ValuePlace.keyBytes)
     }
 
-    /// After the commit under way nothing is left of what was `stored` at `place`.
+    /// Accounts for `stored` as garbage, and releases its space in a value file when the current commit ends.
     mutating func release(_ place: RecordPlace, _ stored: StoredRecord) throws(StorageFailure) {
         switch stored {
         case .absent: return
@@ -168,7 +168,7 @@ extension CommitWriter {
         } else {
             current = try self.current(place, onDisk: true)
         }
-        // Whoever asks without a digest could not read what is on disk; what memory holds says nothing of that.
+        // A request without a digest targets a record that is unreadable on disk, so it must ignore the cached copy.
         if case .corrupt = current, digest != nil, let known = self.engine.cache.record(name) {
             current = .present(known)
         }

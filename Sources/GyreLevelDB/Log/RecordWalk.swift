@@ -3,32 +3,33 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
-/// Looks up objects that follow each other in storage order, as those of a page do: one cursor goes along, where each lookup
-/// would search all tables anew. What is not there costs one comparison with what comes next.
+/// Looks up objects that are close together in storage order, such as those of one page. One cursor advances through
+/// them, whereas separate lookups would each search all tables. An absent object costs one key comparison.
 ///
-/// Sees what was committed when it was made. It gives up, and says so by nil, where it met damage, where the names lie too far
-/// apart, and where a move takes long: LevelDB passes over what was removed and is not merged yet, entry by entry. Confined to its
-/// owner.
+/// A walk sees what was committed when it was created, and is not thread-safe. It gives up and returns nil if it
+/// encounters corruption, if the names are too far apart, or if a move is slow. Moves are slow when LevelDB has to step
+/// over many deleted entries that have not been compacted yet.
 struct RecordWalk: ~Copyable {
     private let engine: LevelDBEngine
     private let cursor: LevelDBCursor
     private var key = ByteBuffer()
-    /// The key looked up last: nothing lies between it and where the cursor stands.
+    /// The previous key that was looked up. No entry exists between it and the cursor's position.
     private var last = ByteBuffer()
     private var value = ByteBuffer()
     private var isPlaced = false
     private var isOver = false
-    /// Whether a move took so long that the next commits had better look up one by one.
+    /// Whether a move was so slow that the next commits should use separate lookups.
     private(set) var wasSlow = false
     private var lookups = 0
     private var seeks = 0
 
-    /// So many entries are passed one by one before the cursor is placed anew.
+    /// The number of entries that the cursor steps over before it seeks instead.
     private static let stepsMax = 4
-    /// So often it may be placed anew, and once more every `lookupsPerSeek`: a lookup of its own costs a fraction of that.
+    /// A walk may seek this often, plus once per `lookupsPerSeek` lookups. A seek costs several times as much as a
+    /// separate lookup.
     private static let seeksMax = 4
     private static let lookupsPerSeek = 16
-    /// A move takes some microseconds, and some tens where it reads a block; in nanoseconds.
+    /// A move that takes more nanoseconds is slow. A normal move takes a few microseconds, or tens if it reads a block.
     private static let moveMax: Int64 = 1_000_000
 
     init(_ engine: LevelDBEngine) throws(StorageFailure) {
@@ -38,7 +39,7 @@ struct RecordWalk: ~Copyable {
         }
     }
 
-    /// What stands under `name`; nil when it must be looked up otherwise, or has more than `bytesMax` bytes.
+    /// The record of `name`. Returns nil if the walk has given up, or if the record exceeds `bytesMax` bytes.
     mutating func storedRecord(_ name: ObjectName, bytesMax: Int = .max) throws(StorageFailure) -> StoredRecord? {
         self.lookups += 1
         guard !self.isOver, self.seeks <= Self.seeksMax + self.lookups / Self.lookupsPerSeek else { return nil }
@@ -54,14 +55,14 @@ struct RecordWalk: ~Copyable {
             return nil
         }
         guard self.cursor.isValid, self.order(of: self.key) == 0 else { return .absent }
-        // Whoever dropped the record before this one has given its memory back.
+        // The buffer is reused without an allocation if the caller has released the previous record.
         self.value.clear(minimumCapacity: self.cursor.value.count)
         self.value.writeBytes(self.cursor.value)
         guard ValuePlace.recordBytes(of: self.value) <= bytesMax else { return nil }
         return try self.engine.record(self.value, of: name, at: self.key)
     }
 
-    /// Places the cursor at `key`, or behind where that would be.
+    /// Positions the cursor at the first entry at or after `key`.
     private mutating func move() throws(LookupError) {
         guard self.isPlaced, Self.order(self.key, self.last) >= 0 else { return try self.seek() }
         var steps = 0
@@ -83,13 +84,13 @@ struct RecordWalk: ~Copyable {
         let began = Mailbox.clock
         move(self.cursor)
         try self.cursor.check()
-        // The answer of this move is right all the same.
+        // A slow move ends the walk, but its own result is still valid.
         guard Mailbox.clock - began > Self.moveMax else { return }
         self.isOver = true
         self.wasSlow = true
     }
 
-    /// How `key` compares with where the cursor stands: below zero before it, zero there, above zero behind it.
+    /// Compares `key` with the cursor's key. The result is negative if `key` is smaller, and positive if it is greater.
     private func order(of key: ByteBuffer) -> Int {
         key.withUnsafeReadableBytes { Self.order($0, self.cursor.key) }
     }

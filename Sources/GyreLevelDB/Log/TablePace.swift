@@ -1,15 +1,16 @@
-/// Whether the thread that writes and merges tables may rest between its pieces of work: not while what is written would fill the
-/// memory table faster than a thread that rests writes it out, nor while tables wait to be merged. Pure; confined to its owner.
+/// Decides whether the compaction thread may be throttled. It may not while the memtable fills faster than a throttled
+/// thread could flush it, or while tables pile up in level 0. This type performs no I/O and is not thread-safe.
 struct TablePace {
-    /// Looked at so often, in nanoseconds.
+    /// The interval between checks, in nanoseconds.
     static let interval: Int64 = 100_000_000
-    /// LevelDB merges level 0 from four tables on, and slows writes down from eight on.
+    /// LevelDB compacts level 0 at four tables, and slows down writes at eight.
     static let levelZeroCalm = 5
-    /// The memory table must last so many seconds.
+    /// Throttling is allowed only if the memtable takes at least this many seconds to fill.
     private static let bufferSeconds: Int64 = 2
 
-    /// Nanoseconds for each byte that is written, from seven tables in level 0 on. At twelve LevelDB stops all writes until it has merged the
-    /// levels below, which in a store of gigabytes takes longer than clients wait. Its own delay is one millisecond for a whole commit.
+    /// The write delay in nanoseconds per byte, for 7 to 11 tables in level 0. At 12 tables, LevelDB stops all writes
+    /// until it has compacted the lower levels, which in a store of gigabytes exceeds the clients' timeouts. LevelDB's
+    /// own delay is only one millisecond per commit.
     private static let delays: [Int64] = [20, 60, 200, 600, 2_000]
     private static let delayMax: Int64 = 500_000_000
 
@@ -18,11 +19,11 @@ struct TablePace {
     private var bytes: Int64 = 0
     private var lastLook: Int64 = 0
 
-    /// For a memory table of `bufferBytes`.
+    /// `bufferBytes` is the size of the memtable.
     init(bufferBytes: Int) { self.bufferBytes = Int64(bufferBytes) }
 
-    /// Counts a commit of so many bytes at `now`, monotonic nanoseconds. When it is time to look: whether it is too much for a rest,
-    /// with so many tables in level 0.
+    /// Counts a commit of `bytes` bytes at `now`, in monotonic nanoseconds. Returns whether compaction is too far
+    /// behind to be throttled, or nil if no check is due. `levelZero` returns the number of tables in level 0.
     mutating func isBehind(after bytes: Int, at now: Int64, levelZero: () -> Int) -> Bool? {
         self.bytes += Int64(bytes)
         if self.tables >= 7 { self.delay = Int64(bytes) * Self.delays[min(self.tables, 11) - 7] }
@@ -35,7 +36,7 @@ struct TablePace {
         return bytesPerSecond > self.bufferBytes / Self.bufferSeconds || self.tables > Self.levelZeroCalm
     }
 
-    /// How long the commit that was counted last should take at least, in nanoseconds.
+    /// The minimum duration of the most recently counted commit, in nanoseconds.
     mutating func takeDelay() -> Int64 {
         defer { self.delay = 0 }
         return self.tables >= 7 ? min(self.delay, Self.delayMax) : 0

@@ -2,7 +2,7 @@ import GyreStorage
 import NIOCore
 
 extension CommitWriter {
-    /// Puts records of transactions into the batch, or their removal.
+    /// Adds transaction records to the batch. A nil value removes the record.
     mutating func keep(transactions records: [(key: ByteBuffer, value: ByteBuffer?)]) {
         for (key, value) in records {
             let key = StorageKey.transaction(key)
@@ -12,7 +12,7 @@ extension CommitWriter {
             }
             let before = self.batch.recordBytes
             self.batch.put(key, value)
-            // It is removed in a moment, and its length is not known then.
+            // The record is accounted for now, because it will soon be removed and its length is unknown then.
             self.batch.garbageBytes += self.batch.recordBytes - before
             self.batchBytes += value.readableBytes
         }
@@ -20,7 +20,8 @@ extension CommitWriter {
 }
 
 extension LevelDB {
-    /// All records of transactions. Damage is an error: a node that has forgotten a promise must not vote again.
+    /// Reads all transaction records. Corruption is an error, because a node that has lost a promise must not vote
+    /// again.
     func transactions() throws(StoreOpenError) -> [(key: ByteBuffer, value: ByteBuffer)] {
         var records: [(key: ByteBuffer, value: ByteBuffer)] = []
         do {

@@ -4,10 +4,10 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// The record of a journal has only its last entries; those before lie in runs of their own (`StorageTable.journals`), which are written once.
-/// So a put that appends writes a few KiB, however long the journal is.
+/// The record of a journal contains only its latest entries. Earlier entries are stored in immutable runs
+/// (`StorageTable.journals`). An append therefore writes only a few KiB, however long the journal is.
 extension LevelDBEngine {
-    /// The answer to a read of what was `stored`.
+    /// Answers a read of `stored`, loading runs as needed.
     func outcome(ofReading stored: StoredRecord, of name: ObjectName, _ depth: ReadDepth) throws(StorageFailure)
         -> StorageOutcome
     {
@@ -29,7 +29,7 @@ extension LevelDBEngine {
         return .record(journal.with(entries: page).encoded, record.digest)
     }
 
-    /// What was `stored`, with as much of its journal as a read wants.
+    /// Returns `stored` with as much of its journal as a read of `depth` needs.
     func completed(_ stored: StoredRecord, of name: ObjectName, for depth: ReadDepth) throws(StorageFailure)
         -> StoredRecord
     {
@@ -47,7 +47,8 @@ extension LevelDBEngine {
         return stored
     }
 
-    /// A tail with the runs from `start` on; nil where they do not fit. Whoever wants less than all checks the entries by its own mark.
+    /// Prepends the runs from `start` on to `tail`. Returns nil if runs are missing or invalid. Only a whole journal is
+    /// verified here, so a caller that reads a part must check it against its own mark.
     func completed(_ tail: ObjectRecord, of name: ObjectName, from start: Int, in view: StoreView? = nil)
         throws(StorageFailure) -> ObjectRecord?
     {
@@ -64,7 +65,7 @@ extension LevelDBEngine {
         return tail.with(journal, entries: entries)
     }
 
-    /// What is `stored` with all of its journal. The commit under way must not have changed its runs.
+    /// Returns `stored` with its whole journal. The current commit must not have changed its runs.
     func whole(_ stored: StoredRecord, of name: ObjectName, in view: StoreView? = nil) throws(StorageFailure)
         -> StoredRecord
     {
@@ -99,17 +100,17 @@ extension LevelDBEngine {
         return offset
     }
 
-    /// The runs of an object that end behind `start`, up to the one that reaches `end`.
+    /// The runs of an object that end after `start`, up to and including the run that reaches `end`.
     func runs(of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil) throws(StorageFailure) -> [(
         end: Int, value: ByteBuffer
     )] {
         try self.mapRuns(of: name, from: start, to: end, in: view) { (end: $0, value: ByteBuffer(bytes: $1)) }
     }
 
-    /// Applies `transform` to the end and the stored value of each of these runs.
+    /// Applies `transform` to the end offset and the stored value of each run that `runs(of:from:to:in:)` selects.
     ///
-    /// Near a damaged block, only the runs that a lookup confirms are returned, and a reader notices the missing ones by
-    /// their offsets. If all were refused, a journal would remain corrupt after every heal.
+    /// Near a damaged block, only the runs that a lookup confirms are returned, and a reader notices the missing ones
+    /// by their offsets. If all were refused, a journal would remain corrupt after every heal.
     func mapRuns<Run>(
         of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil,
         _ transform: (Int, UnsafeRawBufferPointer) -> Run?

@@ -3,13 +3,13 @@ import GyreCausality
 import GyreStorage
 import NIOCore
 
-/// Records that lie in files of their own.
+/// Access to the large records that are stored in value files.
 extension LevelDBEngine {
-    /// What LevelDB has under a key.
+    /// The result of looking up a key in LevelDB.
     enum StoredValue: Equatable {
         case absent
         case value(ByteBuffer)
-        /// It cannot be read.
+        /// The entry is unreadable because of corruption.
         case damaged
     }
 
@@ -18,7 +18,7 @@ extension LevelDBEngine {
         record.body.readableBytes > self.options.storeBytesMax && self.keepsValueFiles
     }
 
-    /// Asks LevelDB. Throws when the system refuses to read.
+    /// Looks up `key` in LevelDB. Throws on an I/O error.
     func stored(_ key: ByteBuffer) throws(StorageFailure) -> StoredValue {
         do { return try self.database.value(key).map { .value($0) } ?? .absent } catch {
             switch error {
@@ -30,7 +30,8 @@ extension LevelDBEngine {
         }
     }
 
-    /// The record of `name`, for which LevelDB had `value` under `key`, from wherever its bytes lie.
+    /// Decodes the record of `name` from `value`, which LevelDB returned for `key`. Follows a reference to a value
+    /// file.
     func record(_ value: ByteBuffer, of name: ObjectName, at key: ByteBuffer) throws(StorageFailure) -> StoredRecord {
         var value = value
         while let place = ValuePlace(value) {
@@ -38,7 +39,7 @@ extension LevelDBEngine {
             {
                 return .present(record)
             }
-            // It may have been replaced since LevelDB was asked, and its room given back.
+            // The record may have been replaced, and its space freed, since LevelDB returned `value`.
             switch try self.stored(key) {
             case .absent: return .absent
             case .damaged: return .corrupt
@@ -65,14 +66,16 @@ extension LevelDBEngine {
         return depth == .head ? .record(head, digest) : .digest(digest)
     }
 
-    /// Where the record at `place` lies, if it has a place in a file of its own there; `scratch` is reused for the storage key.
+    /// The location of the record at `place` in a value file, or nil if it has none. `scratch` is reused for the
+    /// storage key.
     func valuePlace(of place: RecordPlace, _ scratch: inout ByteBuffer) throws(StorageFailure) -> ValuePlace? {
         place.setKey(&scratch)
         guard case .value(let value) = try self.stored(scratch), let found = ValuePlace(value) else { return nil }
         return try self.isIndexed(found, for: place.name) ? found : nil
     }
 
-    /// Whether the index assigns a place to the object `name`. A damaged value may name the place of another object.
+    /// Whether the index assigns `place` to the object `name`. A damaged value may refer to the place of another
+    /// object.
     func isIndexed(_ place: ValuePlace, for name: ObjectName) throws(StorageFailure) -> Bool {
         guard case .value(let entry) = try self.stored(place.key), let known = ValuePlace.entry(place.key, entry)
         else { return false }
@@ -98,7 +101,8 @@ extension LevelDBEngine {
         return isIntact && isDecodable ? places : nil
     }
 
-    /// Gives the disk back what large records took that were replaced or removed. Where that `mayWait`, some is left for the next call.
+    /// Frees the disk space of replaced and removed large records. With `mayWait`, some files are deferred to the next
+    /// call.
     func sweepValues(mayWait: Bool = true) throws(StorageFailure) {
         for (number, lost) in self.values.due() {
             // Without the complete index, any part of the file may still be in use.
@@ -108,12 +112,13 @@ extension LevelDBEngine {
                 self.values.putOff(number)
                 continue
             }
-            // Each hole keeps the disk busy, and a file that has just lost half of what it had will soon go as a whole.
+            // Punching holes is expensive, and a file that has just lost half of its data will probably soon be deleted
+            // entirely.
             if !living.isEmpty, lost > living.reduce(0, { $0 + UInt64($1.length) }), mayWait {
                 self.values.putOff(number)
                 continue
             }
-            // What takes the place of the garbage must survive whatever the garbage would have.
+            // The writes that replaced the garbage must be durable before its space is freed.
             if self.options.durability != .always { try self.database.sync() }
             self.values.sweep(number, living: living)
         }

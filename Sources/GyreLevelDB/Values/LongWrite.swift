@@ -63,7 +63,8 @@ struct LongWritePreparer: ~Copyable {
         }
     }
 
-    /// The request is committed. Until then its value file is not swept, because LevelDB does not know its contents.
+    /// Call this once the request is committed. Until then, its value file is not swept, because LevelDB has not
+    /// indexed the new contents.
     mutating func end() { self.values.end() }
 
     /// Like the writer, this prefers the cache, which may still have a record that is damaged on disk.

@@ -3,17 +3,19 @@ import GyreCausality
 import GyreStorage
 import NIOCore
 
-/// What a large write comes to if its object stays as it was found, with the record on the disk already.
+/// The precomputed result of a large write, whose record is already in a value file. It is valid if the object has not
+/// changed since.
 ///
-/// It only saves the writer work: where that finds something else, it decides anew, and the record is garbage.
+/// This is only an optimization. If the writer finds a different record, it decides again, and the prepared record
+/// becomes garbage.
 struct PreparedWrite {
-    /// What LevelDB had; nil where `stored` is what an earlier write of the same piece leaves.
+    /// The value that LevelDB returned, or nil if `stored` is the result of an earlier write in the same piece.
     let storedValue: LevelDBEngine.StoredValue?
     let stored: StoredRecord
     let decision: RecordDecision
     let place: ValuePlace
 
-    /// Whether it was decided over this.
+    /// Whether `current` is the record on which the decision was based.
     func follows(_ current: StoredRecord) -> Bool {
         switch (self.stored, current) {
         case (.absent, .absent): true
@@ -24,9 +26,11 @@ struct PreparedWrite {
     }
 }
 
-/// Does ahead of the writer what takes long about large writes: reading, copying, hashing, and the way to the disk. Confined to its thread.
+/// Performs the slow parts of large writes ahead of the writer: reading, copying, hashing and disk I/O. Confined to its
+/// thread.
 struct WritePreparer: ~Copyable {
-    /// What the writes of a piece replace stays in memory until its commit; from so many bytes on the writer does the rest.
+    /// The records that a piece replaces stay in memory until its commit. Beyond this many bytes, the remaining writes
+    /// are left to the writer.
     private static let storedBytesMax = 32 << 20
 
     private let engine: LevelDBEngine
@@ -37,10 +41,12 @@ struct WritePreparer: ~Copyable {
         self.values = ValueWriter(engine.values, as: .preparer)
     }
 
-    /// By their places among `requests`, those that could be prepared. `isSteady` where syncs of the log must not wait behind them.
+    /// Returns the writes that could be prepared, keyed by their index in `requests`. Pass `isSteady` if the I/O must
+    /// not delay syncs of the log.
     mutating func prepare(_ requests: [StorageRequest], isSteady: Bool) throws(StorageFailure) -> [Int: PreparedWrite] {
         guard self.engine.keepsValueFiles else { return [:] }
-        // Without a sync the writer is done with smaller ones at once, and here they would wait for one.
+        // If commits are not synced, the writer finishes smaller writes at once, whereas here they would wait for an
+        // fsync.
         let least =
             self.engine.options.durability == .always ? StorageRequest.largeBytes : StorageRequest.largePieceBytes
         var prepared: [Int: PreparedWrite] = [:]
@@ -68,7 +74,8 @@ struct WritePreparer: ~Copyable {
         return prepared
     }
 
-    /// The piece is committed. Until then its file is not looked through, since LevelDB does not know what lives in it.
+    /// Call this once the piece is committed. Until then, its value file is not swept, because LevelDB has not indexed
+    /// the new contents.
     mutating func end() { self.values.end() }
 
     private func find(_ place: RecordPlace) throws(StorageFailure) -> (LevelDBEngine.StoredValue?, StoredRecord) {

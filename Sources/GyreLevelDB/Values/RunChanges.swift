@@ -5,12 +5,12 @@ import NIOCore
 
 /// The entries of a journal that a write makes obsolete.
 struct ObsoleteEntries {
-    /// Their offsets. The runs that end within this range or at its end are removed.
+    /// The offsets of the obsolete entries. The runs that end within this range or at its end are removed.
     let range: Range<Int>
     /// Whether the journal is removed or replaced, or gets a sibling. Otherwise it is only trimmed.
     private let endsJournal: Bool
 
-    /// Nil if all runs stay when `next` follows what is `stored`. A `next` of nil stands for the removal of the object.
+    /// Returns nil if all runs remain when `next` replaces `stored`. A nil `next` means that the object is removed.
     init?(of stored: StoredRecord, before next: ObjectRecord?) {
         guard stored.mayHaveRuns else { return nil }
         guard case .present(let record) = stored, let old = Siblings(journal: record.body)?.versions.first else {
@@ -47,7 +47,7 @@ struct ObsoleteRun: Sendable {
     var place: ValuePlace?
 }
 
-/// A run that is about to be entered in LevelDB.
+/// A run that is about to be written to LevelDB.
 struct NewRun: Sendable {
     /// The key, followed by the value.
     let keyAndValue: ByteBuffer
@@ -59,7 +59,7 @@ struct NewRun: Sendable {
 }
 
 extension LevelDBEngine {
-    /// The runs that contain only obsolete entries. The commit under way must not have changed the object's runs.
+    /// The runs that contain only obsolete entries. The current commit must not have changed the object's runs.
     func runs(of name: ObjectName, with entries: ObsoleteEntries) throws(StorageFailure) -> [ObsoleteRun] {
         let range = entries.range
         var runs: [ObsoleteRun] = try self.mapRuns(of: name, from: range.lowerBound, to: range.upperBound) {
@@ -77,17 +77,18 @@ extension LevelDBEngine {
 }
 
 extension ValueWriter {
-    /// From so many bytes on the entries of a record become a run.
+    /// Above this record size, the record's entries are moved into a run.
     private static let tailBytesMost = 2 << 10
 
-    /// What was appended last stays with the record up to so many bytes, since the next read asks for just that.
+    /// The latest append stays in the record if it has at most this many bytes, because the next read asks for exactly
+    /// those entries.
     private static let keptBytesMost = 12 << 10
 
     /// A run is freed only when its journal has dropped all of it, so those of a large journal are kept short.
     private static let largeRunBytesMax = 1 << 20
 
-    /// Moves the earlier entries of a journal from `record`, which follows what was `stored`, into runs. A run of more
-    /// than `storeBytesMax` is written to the value file.
+    /// Moves the earlier entries of a journal from `record`, which replaces `stored`, into runs. A run of more than
+    /// `storeBytesMax` bytes is written to the value file.
     mutating func seal(
         _ record: inout ObjectRecord, after stored: StoredRecord, of name: ObjectName, storeBytesMax: Int
     )

@@ -5,9 +5,9 @@ import GyreSystem
 import NIOCore
 import Synchronization
 
-/// The file of large records that is written to. A value; whoever has it may write.
+/// A value file that is open for appending. Only the author that has borrowed it may write.
 struct ValueFile {
-    /// Each record begins with a block, so that its room can be given back alone.
+    /// Records are aligned to blocks, so that the space of each can be freed separately.
     static let blockBytes: UInt64 = 4_096
 
     let number: UInt64
@@ -16,19 +16,19 @@ struct ValueFile {
     var end: UInt64 = 0
 }
 
-/// The files of large records, beside LevelDB's own (docs/internals/storage.md says why).
+/// The value files, which store large records outside LevelDB. docs/internals/storage.md explains why.
 ///
-/// Authors append, anybody reads, and `gyre-space` gives back what was replaced. LevelDB knows what lies where. Sendable: one lock, held for
-/// no system call.
+/// Authors append, any thread may read, and the `gyre-space` thread frees replaced records. LevelDB stores the location
+/// of each record. Sendable: one lock protects the state, and it is never held during a system call.
 final class ValueFiles: Sendable {
-    /// Who appends; each has a file of its own.
+    /// A thread that appends records. Each author has its own file.
     enum Author { case writer, preparer, longPreparer }
 
-    /// How what is appended goes to the disk ahead of the sync.
+    /// How appended data is written back to the disk before the fsync.
     enum Pace {
-        /// The disk works while more is written.
+        /// Writeback starts early and runs concurrently with further writes.
         case early
-        /// Step by step, so that others wait for the disk no longer than one step takes.
+        /// Each step waits for its writeback, so that other I/O is delayed by at most one step.
         case steady
 
         fileprivate var stepBytes: Int { self == .steady ? 128 << 10 : 512 << 10 }
@@ -58,11 +58,11 @@ final class ValueFiles: Sendable {
         }
     }
 
-    /// The next file is begun where one has so many bytes.
+    /// A new file is started when the current one reaches this size.
     private static let fileBytesMost: UInt64 = 64 << 20
-    /// So much garbage in a file is given back at once; less of it when no more comes.
+    /// This much garbage in a file is freed at once. Less is freed only when the file has stopped gaining garbage.
     private static let garbageMost: UInt64 = 4 << 20
-    /// So many files are looked through in one step, besides those that were put off.
+    /// The number of files that one sweep examines, in addition to the deferred files.
     private static let filesPerSweep = 8
     private static let punchStepBytes: UInt64 = 4 << 20
     private static let punchRestMicroseconds: UInt32 = 1_000
@@ -70,18 +70,18 @@ final class ValueFiles: Sendable {
 
     private struct Garbage {
         var bytes: UInt64 = 0
-        /// Whether none came since the last look.
+        /// Whether no garbage has been added since the last check.
         var isOld = false
-        /// Whether there is more from before the last look.
+        /// Whether an earlier sweep of this file was deferred.
         var isPutOff = false
     }
 
     private struct State {
         /// The number of the latest file.
         var last: UInt64 = 0
-        /// The files that the next records go to, while their authors do not have them.
+        /// The current file of each author, while the author is not using it.
         var idle: [Author: ValueFile] = [:]
-        /// Those that they have.
+        /// The number of the file that each author has borrowed.
         var lent: [Author: UInt64] = [:]
         var garbage: [UInt64: Garbage] = [:]
         /// The number of the last file that each `Pin` protects.
@@ -92,10 +92,11 @@ final class ValueFiles: Sendable {
 
     private let path: String
     private let state: Mutex<State>
-    /// Whether calls are repeated that fail for want of room or descriptors.
+    /// Whether system calls are retried if they fail for lack of disk space or file descriptors.
     private let waits = Atomic<Bool>(true)
 
-    /// Those in the directory of a store. What an earlier life has left in them is looked through, little by little.
+    /// Finds the value files in a store's directory. Files from an earlier incarnation are gradually checked for
+    /// garbage.
     init(inDirectory path: String) {
         self.path = path
         var state = State()
@@ -111,15 +112,15 @@ final class ValueFiles: Sendable {
         for idle in self.state.withLock({ $0.idle }).values { close(idle.descriptor) }
     }
 
-    /// Whether there ever was one.
+    /// Whether the store has any value files, or has had one since it was opened.
     var isUsed: Bool { self.state.withLock { $0.last > 0 } }
 
-    /// Lets calls fail that would wait for room: the store is to be closed.
+    /// Makes calls fail instead of waiting for disk space, so that the store can be closed.
     func stopWaiting() { self.waits.store(false, ordering: .relaxed) }
 
     private func name(_ number: UInt64) -> String { "\(self.path)/\(Self.prefix)\(number)" }
 
-    /// Makes a system call until it says something of the file itself.
+    /// Makes a system call, and retries it after an interruption or a lack of disk space or file descriptors.
     private func call(_ body: () -> Int) -> Int {
         while true {
             let result = body()
@@ -159,7 +160,8 @@ final class ValueFiles: Sendable {
         return ValueFile(number: next, descriptor: Int32(descriptor))
     }
 
-    /// Takes back what was lent, once LevelDB knows what was written, and notes which places it does not name any more.
+    /// Takes back a borrowed file once LevelDB has indexed the new records. `garbage` lists the places that LevelDB no
+    /// longer refers to.
     func takeBack(_ file: ValueFile?, from author: Author, garbage: [ValuePlace]) {
         self.state.withLock { state in
             if let file { (state.idle[author], state.lent[author]) = (file, nil) }
@@ -170,7 +172,8 @@ final class ValueFiles: Sendable {
         }
     }
 
-    /// Appends the two to a file that was lent; in one call, since Linux caches a file in pieces as large as they were written.
+    /// Appends `head` and `body` to a borrowed file. They are written in one call, because Linux caches a file in
+    /// chunks of the size in which it was written.
     func write(_ head: ByteBuffer, _ body: ByteBuffer, to file: inout ValueFile, pace: Pace?) throws(StorageFailure) {
         let step = pace?.stepBytes ?? .max
         var written = 0
@@ -195,7 +198,6 @@ final class ValueFiles: Sendable {
         file.end += UInt64(written)
     }
 
-    /// Makes durable what was written.
     func sync(_ file: ValueFile) throws(StorageFailure) {
         guard fdatasync(file.descriptor) == 0 else { throw self.failure("sync", file.number) }
     }
@@ -207,7 +209,7 @@ final class ValueFiles: Sendable {
 
     // MARK: - Readers
 
-    /// The bytes at a place; nil when they are not there or the disk cannot read them.
+    /// Reads the bytes at `place`. Returns nil if they are missing or unreadable.
     func read(_ place: ValuePlace) throws(StorageFailure) -> ByteBuffer? {
         guard let descriptor = try self.openFile(of: place) else { return nil }
         defer { close(descriptor) }
@@ -270,7 +272,8 @@ final class ValueFiles: Sendable {
 
     // MARK: - Space
 
-    /// Files to look through now, which nothing is written to any more, and the bytes that each has lost lately.
+    /// The files that are due for a sweep, and the bytes that recently became garbage in each. They are no longer
+    /// written to.
     func due() -> [(number: UInt64, lost: UInt64)] {
         let (due, ended) = self.state.withLock { state -> ([(UInt64, UInt64)], [ValueFile]) in
             var due: [(UInt64, UInt64)] = []
@@ -281,7 +284,7 @@ final class ValueFiles: Sendable {
                 state.garbage[number]?.isOld = true
                 guard garbage.isOld || garbage.isPutOff || garbage.bytes >= Self.garbageMost else { continue }
                 if let (author, idle) = state.idle.first(where: { $0.value.number == number }) {
-                    // It is ended for that only where it is worth a file.
+                    // An author's current file is closed for a sweep only if the garbage justifies starting a new file.
                     guard garbage.bytes >= min(Self.garbageMost, idle.end / 2) else { continue }
                     ended.append(idle)
                     state.idle[author] = nil
@@ -293,7 +296,8 @@ final class ValueFiles: Sendable {
             return (due, ended)
         }
         for file in ended {
-            // Whoever does not sync each commit has promised no more.
+            // Errors are ignored. The file has unsynced data only if the durability setting does not promise a sync per
+            // commit.
             fdatasync(file.descriptor)
             close(file.descriptor)
         }
@@ -303,10 +307,11 @@ final class ValueFiles: Sendable {
     /// Whether a view may refer to values in this file that the store has replaced.
     func isPinned(_ number: UInt64) -> Bool { self.state.withLock { $0.isPinned(number) } }
 
-    /// Has a file that was due looked through again.
+    /// Defers the sweep of a due file, so that `due` returns it again.
     func putOff(_ number: UInt64) { self.state.withLock { $0.garbage[number, default: Garbage()].isPutOff = true } }
 
-    /// Gives the disk back what no place in `living` takes, which have the order of their offsets; without any the file goes.
+    /// Frees all space outside the places in `living`, which must be sorted by offset. Deletes the file if `living` is
+    /// empty.
     func sweep(_ number: UInt64, living: [ValuePlace]) {
         let name = self.name(number)
         defer { if living.isEmpty { unlink(name) } }

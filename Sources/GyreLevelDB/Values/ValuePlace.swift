@@ -2,13 +2,13 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
-/// Where the value bytes of a large record lie, which are not in the store itself but in a file beside it.
+/// The location of a large record in a value file.
 ///
-/// Frozen (docs/internals/storage-format.md). The store has it twice: as the value of the record, and in an index by file, so that it is
-/// known what a file still holds.
+/// The format is frozen (docs/internals/storage-format.md). LevelDB stores each location twice: as the value of the
+/// record, and in an index by file, which shows what is still live in each file.
 struct ValuePlace: Hashable, Sendable {
     private static let version: UInt8 = 0x02
-    /// The bytes of the record's value, and those of an entry of the index.
+    /// The sizes of an encoded location, of an index entry, and of that entry's key.
     static let bytes = 21
     static let entryBytes = 29
     static let keyBytes = 17
@@ -17,14 +17,14 @@ struct ValuePlace: Hashable, Sendable {
     let offset: UInt64
     let length: UInt32
 
-    /// The end of the last block that it takes.
+    /// The end of the last block that the record occupies.
     var end: UInt64 { (self.offset + UInt64(self.length) + ValueFile.blockBytes - 1) & ~(ValueFile.blockBytes - 1) }
 
     init(file: UInt64, offset: UInt64, length: UInt32) {
         (self.file, self.offset, self.length) = (file, offset, length)
     }
 
-    /// What a record's value says; nil when it holds the record itself.
+    /// Decodes a LevelDB value. Returns nil if the value contains the record itself.
     init?(_ value: ByteBuffer) {
         guard value.readableBytes == Self.bytes else { return nil }
         var reader = ByteReader(value)
@@ -40,7 +40,7 @@ struct ValuePlace: Hashable, Sendable {
         ValuePlace(value).map { Int($0.length) } ?? value.readableBytes
     }
 
-    /// Appends the record's value.
+    /// Appends the encoded location, which LevelDB stores as the record's value.
     func write(into writer: inout ByteWriter) {
         writer.writeInteger(Self.version)
         writer.writeInteger(self.file)
@@ -50,7 +50,7 @@ struct ValuePlace: Hashable, Sendable {
 
     // MARK: - The index
 
-    /// What an entry of the index says, and the token of the object that it is about.
+    /// Decodes an index entry into a location and the token of its object.
     static func entry(_ key: ByteBuffer, _ value: ByteBuffer) -> (place: ValuePlace, token: Token)? {
         var (key, value) = (ByteReader(key), ByteReader(value))
         guard (try? key.readFixed(as: UInt8.self)) == StorageTable.values.rawValue,
@@ -60,14 +60,14 @@ struct ValuePlace: Hashable, Sendable {
         return (ValuePlace(file: file, offset: offset, length: length), Token(rawValue: token))
     }
 
-    /// The key of its entry.
+    /// The key of the index entry.
     var key: ByteBuffer {
         var writer = ByteWriter()
         self.writeKey(into: &writer)
         return writer.finish()
     }
 
-    /// The whole entry: `keyBytes` of key, then the value.
+    /// The whole index entry: a key of `keyBytes` bytes, followed by the value.
     func entry(of name: ObjectName) -> ByteBuffer {
         var writer = ByteWriter()
         self.writeKey(into: &writer)

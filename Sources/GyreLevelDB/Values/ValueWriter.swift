@@ -2,18 +2,19 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
-/// The large records of one commit on their way into a file, and what goes with it of earlier ones. Confined to its author.
+/// Writes the large records of one commit to a value file, and tracks the records that the commit makes obsolete.
+/// Confined to its author's thread.
 struct ValueWriter: ~Copyable {
     private let files: ValueFiles
     private let author: ValueFiles.Author
-    /// Nil leaves it to the system and the sync.
+    /// If nil, writeback is left to the kernel and the fsync.
     var pace: ValueFiles.Pace?
     private var file: ValueFile?
-    /// Where the commit under way has put what: LevelDB does not know yet.
+    /// The locations of the records of the current commit, which LevelDB does not have yet.
     private var places: [RecordPlace: ValuePlace] = [:]
     private var garbage: [ValuePlace] = []
     private var needsSync = false
-    /// Bytes that the commit under way puts into files.
+    /// The bytes that the current commit adds to value files.
     private(set) var bytes = 0
 
     init(_ files: ValueFiles, as author: ValueFiles.Author) {
@@ -21,16 +22,16 @@ struct ValueWriter: ~Copyable {
         self.author = author
     }
 
-    /// Takes a record into the commit that another author has written and synced.
+    /// Adds a record that another author has written and synced to the current commit.
     mutating func adopt(_ found: ValuePlace, at place: RecordPlace) {
         self.places[place] = found
         self.bytes += Int(found.length)
     }
 
-    /// Takes a run into the commit that another author has written and synced.
+    /// Adds a run that another author has written and synced to the current commit.
     mutating func adopt(run found: ValuePlace) { self.bytes += Int(found.length) }
 
-    /// Writes a record and says where it lies.
+    /// Writes a record and returns its location.
     mutating func append(_ record: ObjectRecord, at place: RecordPlace) throws(StorageFailure) -> ValuePlace {
         var head = ByteWriter()
         RecordFormat.writeHead(of: record, into: &head)
@@ -39,7 +40,7 @@ struct ValueWriter: ~Copyable {
         return found
     }
 
-    /// Writes the two, one behind the other, and says where they lie.
+    /// Writes `head` followed by `body`, and returns their location.
     mutating func append(_ head: ByteBuffer, _ body: ByteBuffer) throws(StorageFailure) -> ValuePlace {
         var file: ValueFile
         if let lent = self.file { file = lent } else { file = try self.files.lend(to: self.author) }
@@ -52,13 +53,13 @@ struct ValueWriter: ~Copyable {
         return found
     }
 
-    /// Where the commit under way has put the record of a place; nil when it has not.
+    /// The location at which the current commit has written the record of `place`, if it has written one.
     func place(of place: RecordPlace) -> ValuePlace? { self.places.isEmpty ? nil : self.places[place] }
 
-    /// After the commit under way nothing names `place` any more.
+    /// Marks `place` as garbage once the current commit ends.
     mutating func release(_ place: ValuePlace) { self.garbage.append(place) }
 
-    /// Ends what was written, before LevelDB says where it lies.
+    /// Finishes the commit's writes to the value file. Call this before their locations are written to LevelDB.
     mutating func flush(isSynced: Bool) throws(StorageFailure) {
         guard let file = self.file else {
             // A sync of LevelDB's log covers earlier commits too.
@@ -68,10 +69,10 @@ struct ValueWriter: ~Copyable {
         if isSynced { try self.files.sync(file) } else { self.needsSync = true }
     }
 
-    /// Whether the commit under way adds a record to a file, or replaces one that lies there.
+    /// Whether the current commit adds or replaces a record in a value file.
     var hasChanges: Bool { self.file != nil || self.bytes > 0 || !self.garbage.isEmpty }
 
-    /// The commit is in LevelDB.
+    /// Returns the file and reports the garbage. Call this once the commit is in LevelDB.
     mutating func end() {
         guard self.hasChanges else { return }
         self.files.takeBack(self.file, from: self.author, garbage: self.garbage)
@@ -81,7 +82,7 @@ struct ValueWriter: ~Copyable {
         self.bytes = 0
     }
 
-    /// Makes durable what was written without.
+    /// Syncs the records that earlier commits wrote without an fsync.
     mutating func sync() throws(StorageFailure) {
         guard self.needsSync else { return }
         let file = try self.files.lend(to: self.author)

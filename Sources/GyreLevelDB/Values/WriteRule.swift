@@ -5,7 +5,7 @@ import NIOCore
 /// How a request changes one record, for the threads that prepare writes.
 struct WriteRule {
     let place: RecordPlace
-    /// When a hint was kept.
+    /// For a hint, the time at which it was stored.
     private(set) var wall = WallTime(milliseconds: 0)
     /// See `Update.mayKeepValue`.
     private(set) var mayKeepValue = false
@@ -40,7 +40,7 @@ struct WriteRule {
         }
     }
 
-    /// The rule for healing what is `stored` with `record`. It `isCommitted` unless the commit under way has written it.
+    /// The rule for healing `stored` with `record`. `isCommitted` is false if the current commit has written `stored`.
     init(
         healing stored: StoredRecord, of name: ObjectName, with record: ByteBuffer, isCommitted: Bool,
         in engine: LevelDBEngine
@@ -54,7 +54,7 @@ struct WriteRule {
         } else if isCommitted, engine.cache.record(name) != nil,
             case .corrupt = try engine.storedRecord(RecordPlace(name), scratch: &scratch)
         {
-            // The damaged record is still in memory, and is written again.
+            // The record is damaged on disk but intact in the cache, so the cached copy is written again.
             self.decide = { stored in
                 guard case .present(let known) = stored else {
                     return RecordRules.merge(stored, record, name: name, heals: true)
