@@ -14,46 +14,45 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// A running node: its data directory, its disk threads, its event loop and its listener.
+/// A running node, with its data directory, storage threads, event loop and listeners.
 ///
-/// Sendable: the shell is only touched on its loop; everything else is safe from any thread.
+/// Sendable: the shell is accessed only on its loop, and everything else is thread-safe.
 package final class GyreServer: Sendable {
-    /// Who the node is.
     package let node: NodeID
-    /// Where the node listens, with the port it got.
+    /// The address on which the node listens, with the port that was bound.
     package var listen: PeerAddress { self.listeners.listen }
     private let disk: Mutex<Disk?>
     private let group: MultiThreadedEventLoopGroup
     private let sockets: SocketThreads?
     private let loop: any EventLoop
     let shell: ShellBox
-    /// Where Redis clients are served, with the port it got; nil for nowhere.
+    /// The address of the Redis listener with the port that was bound, or nil if there is no such listener.
     package var resp: PeerAddress? { self.listeners.resp }
-    /// The path of the socket over which the node's owner may do everything; nil where there is none.
+    /// The path of the admin socket, which grants all permissions to the node's owner. Nil if there is none.
     package var socket: String? { self.listeners.socket }
     private let listeners: Listeners
     private let ended: EventLoopFuture<Void>
     private let stopping = Atomic<Bool>(false)
     private let levels = LevelGauges()
-    /// Keeps the spans of traced requests; nil when nobody wants them here.
+    /// Records the spans of traced requests. Nil if tracing is off on this node.
     package let tracer: FileTracer?
-    /// The certificate in force; nil where nothing is encrypted.
+    /// The current certificate, or nil if TLS is off.
     package var tls: ServerTLS? { self.security.tls }
-    /// The users, for whoever serves clients beside the node.
+    /// The users, for listeners outside the node's loop.
     package var access: AccessSnapshot { self.security.board }
-    /// The audit log; nil where nobody wants one.
+    /// The audit log, or nil if it is disabled.
     package var audit: AuditTrail? { self.security.audit }
     private let security: ShellSecurity
-    /// What clients make the node keep, those of other listeners too.
+    /// The memory budget for clients, which other listeners share.
     package let memory: MemoryBudget
 
-    /// What holds the lock and the files, dropped together when the server closes.
+    /// The directory lock and the open files, which are released together when the server closes.
     private struct Disk: Sendable {
         let directory: DataDirectory
         let storage: StorageThreads
     }
 
-    /// The shell's place; filled on the loop once the disk has been read.
+    /// Holds the shell, which is created on the loop once the store has been read.
     typealias ShellBox = NIOLoopBoundBox<NodeShell?>
 
     /// Opens the data directory, listens, and starts the node; returns once it can be reached.
@@ -123,14 +122,15 @@ package final class GyreServer: Sendable {
             throw error
         }
         do {
-            // The disk is faster than clients, so it reads no further ahead of the loop than that. Short groups are not worth counting.
+            // The disk is faster than clients, so limit how far it reads ahead of the loop. Small batches are not
+            // counted.
             let unseen = MemoryBudget(most: memory.readAheadBytes)
             let storage = try StorageThreads(
                 directory.engine,
                 mayRead: { bytes in
                     if bytes > MemoryBudget.shortAnswerBytes {
                         unseen.count(bytes)
-                        // Behind the answers themselves.
+                        // This is queued after the replies themselves.
                         inbox.submit { unseen.give(bytes) }
                     }
                     return unseen.left > 0
@@ -151,7 +151,7 @@ package final class GyreServer: Sendable {
                     return loop.makeFailedFuture(error)
                 }
             }.get()
-            // Nobody was accepted until here, because there was nobody to talk to.
+            // Connections are accepted only now that the shell exists to serve them.
             try await listeners.accept()
         } catch {
             await listeners.close()
@@ -160,7 +160,8 @@ package final class GyreServer: Sendable {
         }
     }
 
-    /// A place where code of this process asks the node, as a client on a connection would. Throws once the node has stopped.
+    /// Creates a client through which code in this process sends requests to the node. Throws once the node has
+    /// stopped.
     package func makeLocalClient(_ limits: LocalClientLimits = LocalClientLimits()) async throws(ServerError)
         -> LocalClient
     {
@@ -173,7 +174,7 @@ package final class GyreServer: Sendable {
         } catch { throw (error as? ServerError) ?? .storage(plainText(of: error)) }
     }
 
-    /// What happened in the last seconds, for code outside the node's loop. Throws once the node has stopped.
+    /// The statistics of the last seconds, for code outside the node's loop. Throws once the node has stopped.
     package func statsSnapshot() async throws(ServerError) -> StatsSnapshot {
         let shell = self.shell
         do {
@@ -184,16 +185,17 @@ package final class GyreServer: Sendable {
         } catch { throw (error as? ServerError) ?? .storage(plainText(of: error)) }
     }
 
-    /// Sets the gauges of LevelDB's levels; a stalled disk leaves them as they are. From any thread.
+    /// Updates the gauges of LevelDB's levels, or leaves them unchanged if the disk is stalled. Any thread may call
+    /// this.
     package func setStorageGauges() async {
         let engine = self.disk.withLock { $0?.directory.engine }
         if let engine { await self.levels.refresh(from: engine) }
     }
 
-    /// Whether a stop was asked for; new requests are refused from then on.
+    /// Whether a stop was requested. New requests are refused from then on.
     package var isStopping: Bool { self.stopping.load(ordering: .relaxed) }
 
-    /// Whether clients' reads and writes are taken: the node has its part in a cluster that has formed, and does not stop.
+    /// Whether the node accepts client reads and writes. It does if it belongs to a formed cluster and is not stopping.
     package var servesClients: Bool {
         get async {
             let shell = self.shell
@@ -211,7 +213,8 @@ package final class GyreServer: Sendable {
         }
     }
 
-    /// The region from which the node's own region, which was empty, has yet to receive all keys; nil if there is none.
+    /// If this node's region started empty, the remote region from which it has not yet received all keys. Otherwise
+    /// nil.
     package var regionAwaitedForReadiness: String? {
         get async {
             let shell = self.shell
@@ -222,7 +225,8 @@ package final class GyreServer: Sendable {
 
     // MARK: - Stop
 
-    /// Stops accepting, refuses what is new, finishes what is in flight within `ShellLimits.drainTimeout`. Returns at once.
+    /// Begins a graceful stop and returns at once. The node refuses new connections and requests, and finishes the
+    /// requests in flight within `ShellLimits.drainTimeout`.
     package func beginStop() {
         self.stopping.store(true, ordering: .relaxed)
         self.listeners.stop()
@@ -230,10 +234,10 @@ package final class GyreServer: Sendable {
         self.loop.execute { shell.value?.beginStop() }
     }
 
-    /// Waits until a stop is complete; throws when the disk failed.
+    /// Waits until the node has stopped. Throws if the disk failed.
     package func waitUntilStopped() async throws { try await self.ended.get() }
 
-    /// Lets go of disk and threads; the last thing done with a server.
+    /// Closes the store and ends all threads. This must be the last call on a server.
     package func close() async {
         let shell = self.shell
         try? await self.loop.submit { shell.value?.backupNote?.finish() }.get()
@@ -249,7 +253,7 @@ package final class GyreServer: Sendable {
         try? await self.group.shutdownGracefully()
     }
 
-    /// A graceful stop from beginning to end.
+    /// Stops the node gracefully, waits for it, and closes it.
     package func stop() async throws {
         self.beginStop()
         try await self.waitUntilStopped()
@@ -257,10 +261,10 @@ package final class GyreServer: Sendable {
     }
 }
 
-// MARK: - Parts of the start
+// MARK: - Startup
 
 extension GyreServer {
-    /// Opens and locks the data directory, and tells whoever reads the log when the node is not who it was.
+    /// Opens and locks the data directory, and logs a warning if the node has received a new identity.
     private static func openDirectory(
         _ options: ServerOptions, tablesOpenMax: Int, _ log: Logger
     ) throws(ServerError) -> DataDirectory {
@@ -301,7 +305,8 @@ extension GyreServer {
         return directory
     }
 
-    /// Opens the data directory once others had their say: a store that was put back from a copy is set aside, as if it was lost.
+    /// Opens the data directory and checks its identity with other nodes. A store that was restored from a copy is
+    /// moved aside and treated as lost.
     private static func openAsked(
         _ options: inout ServerOptions, tablesOpenMax: Int, _ tls: ServerTLS?, _ loop: any EventLoop, _ log: Logger
     ) async throws(ServerError) -> (DataDirectory, PresenceState) {
@@ -318,7 +323,7 @@ extension GyreServer {
         }
     }
 
-    /// Notes N and Q before the node places a key by them.
+    /// Records N and Q before the node uses them to place a key.
     private static func note(_ numbers: RingNumbers, in directory: DataDirectory) throws(ServerError) {
         guard directory.identity.numbers != numbers else { return }
         do throws(DataDirectoryError) { try directory.note { $0.numbers = numbers } } catch {
@@ -326,8 +331,8 @@ extension GyreServer {
         }
     }
 
-    /// Asks those that the node knows whether it may come back under its identity; a new one needs no leave. Nil when its disk was put
-    /// back from a copy.
+    /// Asks the known nodes whether this node may rejoin under its identity. A new identity needs no check. Returns nil
+    /// if the disk was restored from a copy.
     private static func checkIdentity(
         _ options: ServerOptions, _ directory: DataDirectory, _ tls: ServerTLS?, _ loop: any EventLoop, _ log: Logger
     ) async throws(ServerError) -> PresenceState? {
@@ -348,7 +353,8 @@ extension GyreServer {
         let known = recovered.members.flatMap(MembersDocument.decoded) ?? []
         let others = known.filter { $0.node != directory.identity.node && $0.state != .removed }.map(\.address)
         let seeds = Array(Set(options.allSeeds)).sorted()
-        // Seeds are likely to be up; of the others a random part is asked, so that no few decide for all.
+        // Seeds come first, because they are likely to be up. The others are shuffled, so that the same few do not
+        // always decide.
         let asked = seeds + Set(others).subtracting(seeds).sorted().shuffled()
         do throws(ServerError) {
             switch try await check.run(asking: asked, at: now, on: loop) {

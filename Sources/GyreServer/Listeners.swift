@@ -7,19 +7,19 @@ import Logging
 import NIOCore
 import NIOPosix
 
-/// Where a node is reached. Nobody is accepted before `accept`.
+/// The node's listening sockets. They accept no connections until `accept` is called.
 struct Listeners: Sendable {
     private var all: [any Channel] = []
-    /// Accepts only when `SocketThreads` says so.
+    /// A second Redis listener, which accepts connections only when `SocketThreads` enables it.
     private var resting: (any Channel)?
-    /// Where peers and clients reach it, with the port that it got.
+    /// The address for peers and native clients, with the port that was bound.
     private(set) var listen: PeerAddress
-    /// The same for Redis clients; nil for nowhere.
+    /// The address for Redis clients with the port that was bound, or nil if there is no Redis listener.
     private(set) var resp: PeerAddress?
-    /// The path of the socket for the node's owner; nil where there is none, or its path is too long to be connected to.
+    /// The path of the admin socket. Nil if there is none, or if the path is too long for clients to connect to.
     private(set) var socket: String?
 
-    /// Opens all of them; on failure none stays open.
+    /// Opens all listeners. On failure, none stays open.
     init(
         _ options: ServerOptions, _ tls: ServerTLS?, _ loop: any EventLoop, _ sockets: SocketThreads?,
         _ shell: GyreServer.ShellBox, _ limits: ShellLimits, _ log: Logger
@@ -58,7 +58,7 @@ struct Listeners: Sendable {
             $0.makeRedisConnection()
         }
         func listener(_ group: any EventLoopGroup) -> ServerBootstrap {
-            // A client may say that it has no more to say, and is answered all the same.
+            // A client that has closed its sending side still receives its replies.
             Self.tcp(group, limits).childChannelOption(.allowRemoteHalfClosure, value: true)
                 .childChannelInitializer(initializer)
         }
@@ -73,20 +73,20 @@ struct Listeners: Sendable {
         return listening
     }
 
-    /// Lets everybody in.
+    /// Starts to accept connections.
     func accept() async throws {
         for listener in self.all { try await listener.setOption(.autoRead, value: true).get() }
     }
 
-    /// Lets nobody in any more; returns at once.
+    /// Stops accepting connections, and returns at once.
     func stop() {
         for listener in self.all { listener.close(promise: nil) }
         self.resting?.close(promise: nil)
-        // What copies the directory of a node that has stopped may not know sockets.
+        // Remove the socket file, because tools that copy a stopped node's directory may not support sockets.
         if let socket = self.socket { unlink(socket) }
     }
 
-    /// The same, and waits.
+    /// Stops accepting connections, and waits until the listeners are closed.
     func close() async {
         self.stop()
         for listener in self.all { try? await listener.closeFuture.get() }
@@ -95,9 +95,9 @@ struct Listeners: Sendable {
 
     // MARK: - The socket in the data directory
 
-    /// The file of the socket over which whoever owns the node's files may do everything.
+    /// The file name of the admin socket, which grants all permissions to the owner of the node's files.
     static let socketName = "admin.sock"
-    /// `sun_path` of unix(7), without the zero at its end.
+    /// The size of `sun_path` in unix(7), without the terminating zero.
     private static let socketPathBytesMax = 107
 
     private mutating func openSocket(
@@ -107,10 +107,10 @@ struct Listeners: Sendable {
         let descriptor =
             path.utf8.count > Self.socketPathBytesMax ? open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1
         defer { if descriptor >= 0 { Glibc.close(descriptor) } }
-        // The same file under a name that is never too long.
+        // This path refers to the same file and is always short enough.
         if descriptor >= 0 { path = "/proc/self/fd/\(descriptor)/\(Self.socketName)" }
-        // Connecting takes the right to write to the file. It is there before its mode can be changed, so it has to be made with the right one;
-        // what other threads make in this moment is not for others either.
+        // Connecting requires write permission on the file. It must be created with the right mode, because a later
+        // `chmod` would leave a window. Files that other threads create meanwhile should be private too.
         let mask = umask(0o177)
         defer { umask(mask) }
         do {
@@ -128,13 +128,13 @@ struct Listeners: Sendable {
         }
     }
 
-    // MARK: - How connections are made
+    // MARK: - Connection setup
 
     private static func waterMark(_ limits: ShellLimits) -> ChannelOptions.Types.WriteBufferWaterMark {
         .init(low: limits.clientOutputPauseBytes / 2, high: limits.clientOutputPauseBytes)
     }
 
-    /// - Parameter place: the threads that the connection may belong to.
+    /// - Parameter place: The socket threads to which the connection may belong.
     private static func initializer(
         _ shell: GyreServer.ShellBox, _ makeDoor: (@Sendable () -> TLSDoor)?,
         _ place: (sockets: SocketThreads?, limits: ShellLimits) = (nil, ShellLimits()),
@@ -145,7 +145,7 @@ struct Listeners: Sendable {
                 let (pipeline, direct) = (channel.pipeline.syncOperations, DirectWrites())
                 try pipeline.addHandler(direct)
                 if let makeDoor { try pipeline.addHandler(makeDoor()) }
-                // Nothing goes past encryption.
+                // Direct writes would bypass TLS, so only plaintext listeners use them.
                 let outlet = makeDoor == nil ? direct : nil
                 let make = { @Sendable in shell.value.map(makeHandler) }
                 if let side = place.sockets?.admit(channel) {
@@ -160,7 +160,7 @@ struct Listeners: Sendable {
         }
     }
 
-    /// Another descriptor of a listener's socket.
+    /// Duplicates the file descriptor of a listener's socket.
     private static func copy(of listener: any Channel) async throws -> NIOBSDSocket.Handle {
         try await listener.eventLoop.submit {
             let copy = try listener.pipeline.syncOperations.withUnsafeTransportIfAvailable {
@@ -176,17 +176,17 @@ struct Listeners: Sendable {
             .serverChannelOption(.backlog, value: 1_024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.autoRead, value: false)
-            // Few at a time, so that a crowd of newcomers does not hold up those who are served.
+            // Accept only a few at a time, so that a burst of new connections does not delay existing clients.
             .serverChannelOption(.maxMessagesPerRead, value: 4)
-            // Linux hands these on to every connection that the socket accepts, which saves calls for each.
+            // On Linux, accepted connections inherit the following options, which saves system calls.
             .serverChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // TCP_NOTSENT_LOWAT: a socket takes more as soon as this little is left to be sent. Otherwise it waits until it can take a
-            // megabyte, and a client that reads slowly looks for a minute like one that reads nothing.
+            // TCP_NOTSENT_LOWAT makes the socket writable once fewer bytes than this are unsent. Otherwise it waits
+            // until it has room for a megabyte, and for a minute a slow reader looks like a stalled one.
             .serverChannelOption(.tcpOption(NIOBSDSocket.Option(rawValue: 25)), value: 128 << 10)
             .serverChannelOption(.socketOption(.so_keepalive), value: 1)
             .serverChannelOption(KeepAlive.idle, value: KeepAlive.idleSeconds)
             .serverChannelInitializer { channel in
-                // Without descriptors left, accepting is tried again a little later instead of in a busy loop.
+                // If file descriptors run out, retry accepting after a delay instead of in a busy loop.
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
                 }

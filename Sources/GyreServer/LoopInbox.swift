@@ -1,21 +1,23 @@
 import NIOCore
 
-/// Work that the disk and the threads for sockets hand to the node's loop, done in order.
+/// Runs work from the storage and socket threads on the node's loop, in order.
 ///
-/// A loop of NIO looks at its sockets only when no task is left. While each answer of the disk leads to the next request, that is never, and neither
-/// clients nor peers are heard. So this work pauses for a moment after each slice. `@unchecked Sendable`: what changes is touched on the loop only.
+/// A NIO loop polls its sockets only when no task is pending. If each storage reply triggers another request, that
+/// never happens, and clients and peers starve. This work therefore pauses briefly after each time slice.
+///
+/// `@unchecked Sendable`: the mutable state is accessed only on the loop.
 final class LoopInbox: @unchecked Sendable {
     private static let slice = TimeAmount.milliseconds(10)
     private static let pause = TimeAmount.microseconds(50)
 
     let loop: any EventLoop
     private var spent = TimeAmount.zero
-    /// The end of a pause is due while anything is here.
+    /// The work that waits for a pause to end. While this is not empty, the end of a pause is scheduled.
     private var waiting = CircularBuffer<() -> Void>()
 
     init(_ loop: any EventLoop) { self.loop = loop }
 
-    /// From any thread.
+    /// Queues `work`. Any thread may call this.
     func submit(_ work: @escaping @Sendable () -> Void) {
         self.loop.execute {
             guard !self.waiting.isEmpty || self.spent >= Self.slice else { return self.run(work) }
@@ -31,10 +33,10 @@ final class LoopInbox: @unchecked Sendable {
     }
 
     private func beginPause() {
-        // Behind the tasks that are there, which may take longer than the pause.
+        // Start the timer after the pending tasks, which may take longer than the pause.
         self.loop.execute {
             self.loop.scheduleTask(in: Self.pause) { self.endPause() }.futureResult.whenFailure { _ in
-                // The loop ends.
+                // The loop is shutting down, so run the remaining work now.
                 while let work = self.waiting.popFirst() { work() }
             }
         }

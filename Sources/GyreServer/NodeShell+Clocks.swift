@@ -1,12 +1,12 @@
 import GyreBase
 import Logging
 
-/// Clocks that are wrong.
+/// Publishing the cluster time and reporting clock skew.
 extension NodeShell {
     /// Tells code outside the node's loop the cluster's time, so that it does not have to trust this machine's clock.
     func publishClusterTime() { self.board.clusterTime = self.clusterTime }
 
-    /// A member's clock differs from the others' so far, or agrees with them again.
+    /// Logs that a member's clock differs from the others, or that it is correct again if `milliseconds` is nil.
     func noteClock(of name: String, ahead milliseconds: Int64?) {
         guard let milliseconds else {
             return self.log.notice("the clock of node \(name) is correct again", metadata: ["member": "\(name)"])
@@ -17,7 +17,7 @@ extension NodeShell {
             metadata: ["member": "\(name)", "seconds_\(milliseconds > 0 ? "ahead" : "behind")": "\(seconds)"])
     }
 
-    /// The node has begun or ceased to refuse requests that depend on the time.
+    /// Logs that the node has started or stopped refusing time-dependent requests.
     func noteClockDispute(_ isRefusing: Bool) {
         guard isRefusing else { return self.log.notice("accepting time-dependent requests again") }
         self.log.error(

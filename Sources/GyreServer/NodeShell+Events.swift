@@ -9,7 +9,7 @@ import GyreRing
 import Logging
 import NIOCore
 
-/// What the node tells its operator, and what the shell does about it.
+/// Logs the node's events and reacts to them.
 extension NodeShell {
     func onEvent(_ event: NodeEvent) {
         switch event {
@@ -74,7 +74,7 @@ extension NodeShell {
         case .changed(let change): self.redis.onChange(change)
         case .slow(let slow):
             self.notice("slow request", self.metadata(of: slow))
-            // The key itself may be private.
+            // Log only the token, because the key may be sensitive.
             let words = [
                 ByteBuffer(string: slow.operation.rawValue), slow.bucket, ByteBuffer(string: "token \(slow.token)"),
             ]
@@ -85,7 +85,8 @@ extension NodeShell {
     /// The name of a member, or its ID if this node does not know it.
     func called(_ node: NodeID) -> String { self.member(node)?.name ?? node.description }
 
-    /// The field `name` is the node that logs, so the message itself names the node whose state has changed.
+    /// Logs a change in a member's liveness. The message names that member, because the log field `name` is the local
+    /// node.
     private func logLiveness(_ liveness: Liveness, of node: NodeID) {
         let state =
             switch liveness {
@@ -114,7 +115,8 @@ extension NodeShell {
             metadata: ["token": "\(name.token)"])
     }
 
-    /// Logs the note of `gyre join` when this node enters the ring, because a node usually joins without that command.
+    /// Logs the strict-mode note of `gyre join` when this node enters the ring, because a node usually joins without
+    /// that command.
     private func logStrictnessAfterJoin() {
         let owners = self.node.ring.members
         let isOwner = owners.contains { $0.node == self.identity.node }
@@ -127,7 +129,7 @@ extension NodeShell {
         self.log.notice("\(note)")
     }
 
-    /// The fields of a slow request, with the names of the nodes that they give by ID.
+    /// The log fields of a slow request, extended with the names of its owners.
     private func metadata(of slow: SlowRequest) -> Logger.Metadata {
         var metadata = slow.metadata
         metadata["owner_names"] = "\(slow.asked.map(self.called).joined(separator: ","))"

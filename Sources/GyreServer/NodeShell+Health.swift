@@ -6,7 +6,7 @@ import NIOCore
 
 /// What the shell does when the health of its node changes.
 extension NodeShell {
-    /// Logs the change, and sends the Redis clients away when the node begins to shed them.
+    /// Logs the change, and disconnects the Redis clients when the node begins to shed clients.
     func onHealthChange(_ health: NodeHealth) {
         let wasShedding = self.loggedHealth?.shedsClients ?? false
         self.logHealth(health)

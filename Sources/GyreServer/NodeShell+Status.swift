@@ -4,9 +4,9 @@ import GyreMembership
 import GyreMessages
 import GyreNode
 
-/// What status says of the process around the node.
+/// The shell's part of the status report.
 extension NodeShell {
-    /// What the node adds to a status report, beside its own figures.
+    /// Adds the shell's counters to the node's status report.
     func completed(_ report: StatusReport) -> StatusReport {
         var report = report
         report.counters.append(contentsOf: self.counters.named)

@@ -4,11 +4,11 @@ import GyreRedis
 import Logging
 import NIOCore
 
-/// The end of a node.
+/// Shutting down a node.
 extension NodeShell {
     struct StopState {
         var deadline: Instant
-        /// When the node refuses what is new, whoever still waits for an answer.
+        /// When the node begins to refuse new requests, even if Redis clients are still waiting for replies.
         let drainAt: Instant
         var isDraining = false
         var drainedAt: Instant?
@@ -16,11 +16,11 @@ extension NodeShell {
         var isComplete = false
     }
 
-    /// Answers Redis clients what they have asked and closes their connections; then refuses what is new, finishes what is in flight,
-    /// and ends. Again asked, it goes on with the first stop.
+    /// Begins a graceful stop. The node first answers the pending commands of Redis clients and closes their
+    /// connections. It then refuses new requests, finishes those in flight, and stops. Further calls have no effect.
     ///
-    /// A Redis client knows no other node, so a refusal would be an error to whoever uses it, while it deals with a lost connection by
-    /// itself. Clients that speak Gyre's own protocol take a refusal elsewhere.
+    /// A Redis client knows no other node, so it would report a refusal to its application, whereas it recovers from a
+    /// lost connection by itself. Native clients retry a refused request on another node.
     func beginStop() {
         self.loop.preconditionInEventLoop()
         guard self.stop == nil else { return }
@@ -34,9 +34,11 @@ extension NodeShell {
         self.continueStop()
     }
 
-    /// The same for the Redis clients of a node that leaves its cluster; says whether all are gone, so that it may refuse requests.
+    /// Answers and disconnects the Redis clients of a node that is leaving its cluster. Returns true once all are gone,
+    /// so that the node may refuse requests.
     ///
-    /// Nobody waits to kill this node, so commands get their whole time. A connection that takes longer is closed without an answer.
+    /// No supervisor is waiting to kill this node, so commands get their full timeout. A connection that takes longer
+    /// is closed without a reply.
     func dismissRedisClients() -> Bool {
         guard let since = self.departingSince else {
             self.departingSince = self.now.instant
@@ -56,13 +58,13 @@ extension NodeShell {
         for case .resp(let connection) in self.connections.all { connection.finish() }
     }
 
-    /// The node has answered everybody, and takes nothing more.
+    /// Called when the node has answered all requests and accepts no more.
     func noteDrained() {
         self.stop?.drainedAt = self.now.instant
         for case .native(let connection) in self.connections.all { connection.sayGoodbye() }
     }
 
-    /// How much longer a stop waits for transactions and scripts that it would leave half written.
+    /// The extra time that a stop allows for transactions and scripts that would otherwise be left half written.
     private static let writesTimeout = TimeSpan.seconds(8)
 
     private var isAwaitedByRedisClients: Bool {
@@ -87,7 +89,7 @@ extension NodeShell {
         let farewellIsOver = stop.drainedAt.map { now >= $0.advanced(by: self.limits.farewell) } ?? false
         guard (farewellIsOver && isQuiet) || now >= stop.deadline else { return }
         if farewellIsOver, !stop.isAtRest, now < stop.deadline {
-            // The last thing written: what would be costly to find out at the next start.
+            // As the last write, save the state that would be expensive to recompute at the next start.
             self.stop?.isAtRest = true
             return self.deliver(.rest)
         }
@@ -97,14 +99,14 @@ extension NodeShell {
         self.finish(.success(()))
     }
 
-    /// Ends the node at once, and says why to whoever waits for the end.
+    /// Stops the node at once, and completes `ended` with `result`.
     func finish(_ result: Result<Void, any Error>) {
         if self.stop == nil { self.stop = StopState(deadline: self.now.instant, drainAt: self.now.instant) }
         guard self.stop?.isComplete == false else { return }
         self.stop?.isComplete = true
         self.isServing = true
         self.isReady = true
-        // Says nothing more to whoever was told that it serves.
+        // This has no effect if `serving` has already succeeded.
         if case .failure(let error) = result { self.serving.fail(error) }
         self.serving.fail(ServerError.storage("the node was stopped before it was ready"))
         self.tickTask?.cancel()

@@ -13,19 +13,17 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The world around one `Node`: turns bytes, disk answers and time into inputs, and effects into bytes and disk work.
+/// Runs one `Node`. It turns network input, storage replies and time into inputs, and performs the node's effects.
 ///
-/// Confined to `loop`. Everything that one turn of the loop produces leaves at its end: one batch to the disk, one write
-/// a connection. A process may run several shells, each on its own loop.
+/// Confined to `loop`. The output of each turn of the loop is sent at the end of that turn, as one storage batch and
+/// one write per connection. A process may run several shells, each on its own loop.
 final class NodeShell {
     let loop: any EventLoop
     let limits: ShellLimits
     let identity: ShellIdentity
-    /// The logger of the node, with its name.
     let log: Logger
-    /// What happened so far.
     let counters = ShellCounters()
-    /// Keeps a flood of bad connections from becoming a flood of lines.
+    /// Rate-limits the log lines about bad connections.
     var notices: NoticeGate
 
     private(set) var node: Node
@@ -37,55 +35,55 @@ final class NodeShell {
 
     private let submit: ([StorageRequest]) -> Int
     private let lookUp: (ObjectName, ReadDepth) -> StorageOutcome?
-    /// Copies a record that is in memory, and says whether it was; `cached` is the buffer for that.
+    /// Copies a record from the record cache, and returns false on a miss. `cached` is the reusable buffer.
     var copyCached: (ObjectName, inout ByteBuffer) -> Bool = { _, _ in false }
     private var cached = ByteBuffer()
     /// Whether the store has no record of a key. It may wait for the disk, so only script threads call it.
     var lacksRecord: @Sendable (ObjectName) -> Bool = { _ in false }
-    /// Bytes of long records that memory has answered with since the last flush.
+    /// The bytes of large records that the record cache has returned since the last flush.
     private var longBytes = 0
     private var shedding = Shedding()
     private(set) var storageBatch: [StorageRequest] = []
-    /// So many requests go to the disk before the turn ends.
+    /// A storage batch of this size is submitted before the turn ends.
     private static let longBatch = 16
     private(set) var storageInFlight = 0
 
     var connections = ConnectionTable()
-    /// Asks the node on behalf of commands that outlive their connection.
+    /// Sends requests to the node for commands that may outlive their connection.
     private(set) lazy var calls = self.changeCallers { $0.insert(Caller.calls) { CallbackCaller(id: $0, shell: self) } }
-    /// What Redis clients share.
+    /// The state that all Redis clients share.
     private(set) lazy var redis = RedisService(
         self, memory: self.memory, requests: self.requests,
         timeouts: Timeouts(plain: self.limits.respTimeout, locked: self.limits.respUpdateTimeout),
         clientNumber: self.clientNumber)
-    /// Whose long command is read when.
+    /// Throttles the reading of long Redis commands.
     private(set) lazy var longCommands = LongCommands(self)
-    /// Started with the first script.
+    /// Created when the first script runs.
     private(set) lazy var scriptProcesses = ScriptProcesses(memory: self.memory.most)
-    /// What the node was started with, and what was changed since.
+    /// The startup settings, and the changes since then.
     var settings: SettingsInForce?
     /// The last backup; nil without a data directory.
     var backupNote: BackupNote?
     var usage = ShellUsage()
     var regions = ShellRegions()
-    /// Who each connection of a peer says it is, and where; never more than there are connections.
+    /// The node and address that each inbound peer connection claims, by connection ID.
     var peerClaims: [UInt64: (node: NodeID, address: PeerAddress)] = [:]
-    /// The connections of peers that were open when this node took its cluster ID. Their welcome did not carry that ID.
+    /// The peer connections that were open when this node took its cluster ID, so their welcome lacked the ID.
     var connectionsBeforeID: Set<UInt64> = []
-    /// Markers that came while an older connection of their peer was still open: the last of each peer.
+    /// The latest tombstone marker of each peer that arrived while an older connection from that peer was open.
     var delayedMarkers: [(node: NodeID, message: PeerMessage)] = []
-    /// What all clients' requests take of the memory.
+    /// The part of the memory budget that client requests use.
     let requests: Account
-    /// What clients make the node keep, requests and answers together.
+    /// The memory budget for client requests and responses.
     let memory: MemoryBudget
     var coming = ComingAnswers()
-    /// Outbound links by address, from the dial on.
+    /// Outbound links by address, including those that are still connecting.
     var linksByAddress: [PeerAddress: PeerLink] = [:]
-    /// Outbound links by node, from the welcome on.
+    /// Outbound links that have completed their handshake, by node.
     var links = LinkTable()
     /// Addresses whose names could not be resolved at the last dial.
     var unresolved: Set<PeerAddress> = []
-    /// Nodes of other clusters or regions that were dialled in this second. They are not dialled back, which would never end.
+    /// Nodes of other clusters or regions that were dialed this second. Dialing them back would loop forever.
     var foreignNodes: Set<NodeID> = []
     var seedNames = SeedNames()
     /// Whether the last ring had owners, and this node was not one of them.
@@ -99,64 +97,64 @@ final class NodeShell {
 
     private(set) var tickTask: RepeatedTask?
     private(set) var sampleTask: RepeatedTask?
-    /// Names the writes of Redis clients together with a count; drawn anew in every life.
+    /// Forms the request IDs of Redis writes together with a counter. It is random for each incarnation.
     let clientNumber: UInt64
     var respConnections: UInt64 = 0
     var stop: StopState?
-    /// Since when Redis connections are closed because the node leaves its cluster.
+    /// When the node began to close Redis connections because it is leaving its cluster.
     var departingSince: Instant?
     /// The health that was logged last.
     var loggedHealth: NodeHealth?
     private var metrics = ServerMetrics()
     let startedAt: WallTime
     let processNumber: UInt64
-    /// When another process under this identity last showed itself, and when one may be dialled again.
+    /// When another process with this identity was last seen, and when it may next be dialed.
     var twinAt: Instant?
     var twinDialAt = Instant.start
     /// Whether the node takes part in its cluster, and since when.
     var presence: PresenceState
-    /// Where code outside the loop reads what happened in the last seconds.
+    /// Recent statistics, for code outside the loop.
     let board = StatsSnapshot()
-    /// What the store has counted; asked for once a second.
+    /// Returns the store's statistics. Called once a second.
     var storageFigures: (() -> EngineSample)?
-    /// What is left on its disk; asked for at every tick.
+    /// Returns the free disk space. Called at every tick.
     var diskRoom: (() -> DiskRoom?)?
-    /// The certificate in force; nil where nothing is encrypted.
+    /// The current certificate, or nil if TLS is off.
     let tls: ServerTLS?
-    /// The audit log; nil where nobody wants one.
+    /// The audit log, or nil if it is disabled.
     let audit: AuditTrail?
-    /// The users that the node knows, kept here since every request asks for them.
+    /// The node's users, cached here because every request checks them.
     var access = AccessTable()
-    /// The same for code outside the loop.
+    /// A copy of the users for code outside the loop.
     let accessSnapshot: AccessSnapshot
-    /// What was refused last.
+    /// The most recent denials, for `ACL LOG`.
     var denials = CircularBuffer<Denial>()
-    /// Whether other machines reach the node.
+    /// Whether other machines can reach the node.
     let isReachedByOthers: Bool
-    /// Whether a request has to be looked at before the node gets it.
+    /// Whether every request must pass an access check before it reaches the node.
     var watchesAccess = false
-    /// Peers that answered an encrypted dial with something else, and so are dialled without encryption the next time.
+    /// Peers that answered a TLS dial without TLS. The next dial to each uses plaintext.
     var plainPeers: Set<PeerAddress> = []
-    /// Writes in the data directory what the next start has to know.
+    /// Writes the metadata that the next start needs to the data directory.
     var notes: DirectoryNotes?
-    /// Keeps the spans of traced requests; nil when nobody wants them here.
+    /// Records the spans of traced requests. Nil if tracing is off on this node.
     private let tracer: FileTracer?
-    /// The spans of what nodes ask each other; nil without a tracer.
+    /// The spans of requests between nodes. Nil without a tracer.
     let spans: PeerSpans?
     private var tickIsDue: Instant?
     private var longestDelay = TimeSpan.zero
     let ended: EventLoopPromise<Void>
     let serving: EventLoopPromise<Void>
-    /// Whether the first dots were leased, or the end was reached.
+    /// Whether the first dots have been leased, or the node has stopped.
     var isServing = false
-    /// Whether `serving` was told.
+    /// Whether `serving` has been completed.
     var isReady = false
 
-    /// A shell that does nothing until `start`.
+    /// Creates a shell, which does nothing until `start`.
     ///
-    /// `submit` hands requests to the disk, once a turn of the loop, and says how many of the first ones it took. `lookUp` answers those reads
-    /// that need no disk, and must not wait for one. `ended` is fulfilled when a stop is complete and failed when the disk
-    /// fails. Traces of requests are carried on without `tracer` too.
+    /// `submit` passes a batch of requests to the store and returns how many of the first ones it accepted. `lookUp`
+    /// answers reads from memory and must not block on the disk. `ended` succeeds when a stop is complete, and fails if
+    /// the disk fails. Trace contexts are propagated even without a `tracer`.
     init(
         node: consuming Node, identity: ShellIdentity, limits: ShellLimits, clock: ShellClock, random: SeededRandom,
         loop: any EventLoop, presence: PresenceState, ended: EventLoopPromise<Void>, log: Logger, tracer: FileTracer?,
@@ -197,19 +195,19 @@ final class NodeShell {
     /// The time of the event being handled.
     var now: Now { self.clock.now }
 
-    /// Whether clients' reads and writes are taken.
+    /// Whether the node accepts client reads and writes.
     var servesClients: Bool { self.node.servesClients }
 
-    /// Operations of the node that are under way.
+    /// The number of the node's operations in flight.
     var inFlight: Int { self.node.inFlight }
 
-    /// Whether there is no room for a Redis command behind `waiting` others of its connection.
+    /// Whether to refuse a Redis command under load, given that `waiting` commands of its connection are pending.
     func sheds(behind waiting: Int) -> Bool {
         let (inFlight, most) = self.node.load()
         return self.shedding.refuses(inFlight: inFlight, of: most, waiting: waiting, at: self.now.instant)
     }
 
-    /// Whether `readAlone` is worth a try.
+    /// Whether `readAlone` can succeed for this bucket.
     func readsOne(in bucket: ByteBuffer) -> Bool { !self.isStepping && self.node.readsOne(in: bucket) }
 
     /// The answer to a get with R = 1 that needs neither another node nor the disk.
@@ -217,38 +215,36 @@ final class NodeShell {
         self.node.readAlone(name, at: self.clock.now) { self.copyCached(name, &self.cached) ? self.cached : nil }
     }
 
-    /// Asks the node something that leads to no effect.
+    /// Calls `body` on the node, for operations that produce no effects.
     func withNode<Result>(_ body: (inout Node) -> Result) -> Result { body(&self.node) }
 
     /// The users that the node knows.
     var accessTable: AccessTable { self.node.accessTable }
 
-    /// What is known of a member.
     func member(_ node: NodeID) -> MemberRecord? { self.node.membership.record(of: node) }
 
-    /// All members, removed ones too.
+    /// All members, including removed ones.
     var members: [MemberRecord] { self.node.membership.members }
 
-    /// What people call this node.
     var name: String { self.node.membership.me.name }
 
-    /// What peers must read, because it is on disks.
+    /// The format that peers must support, because it is already in use on disk.
     var diskFormat: FormatVersion { self.node.diskFormat }
 
-    /// What the cluster's clocks show: what values live by.
+    /// The cluster time, which decides when keys expire.
     var clusterTime: WallTime { self.node.clusterTime(at: self.now) }
     var removalTime: WallTime { self.node.removalTime(at: self.now) }
     var isTimeDisputed: Bool { self.node.isTimeDisputed }
 
-    /// Whether the node is about to end: a stop was asked for, or it takes the last step out of its cluster.
+    /// Whether a stop was requested, or the node is in the last phase of leaving its cluster.
     var isStopping: Bool { self.stop != nil || self.departingSince != nil }
     var isRingChanging: Bool { self.node.isRingChanging }
 
-    /// Whether the end was reached, after which nothing is answered any more.
+    /// Whether the node has stopped and answers no more requests.
     var isOver: Bool { self.stop?.isComplete ?? false }
 
-    /// The first step of the node's life, and its timers. The future is fulfilled when the first dots are leased: a client
-    /// that is let in before would have its put refused.
+    /// Starts the node and its timers. The future succeeds once the first dots are leased, because any earlier put
+    /// would be refused.
     func start() -> EventLoopFuture<Void> {
         self.loop.preconditionInEventLoop()
         self.clock = self.clock.synchronized()
@@ -271,10 +267,9 @@ final class NodeShell {
 
     // MARK: - Inputs
 
-    /// Reads the clock; wanted once per event, before the inputs that it brings.
+    /// Reads the clock. Call this once per event, before delivering the event's inputs.
     func readClock() { self.clock = self.clock.reading() }
 
-    /// For how long the key that was locked under `id` may still be written.
     func leavesPromiseOpen(_ lock: RequestID) -> Bool { self.node.leavesPromiseOpen(lock) }
     func leaseLeft(of id: RequestID) -> TimeSpan { self.node.leaseLeft(of: id, at: self.now.instant) }
 
@@ -283,14 +278,14 @@ final class NodeShell {
     func strictnessFigures() -> StrictnessFigures { self.node.strictnessFigures() }
     func mergesByRules(_ name: ObjectName) -> Bool { self.node.mergesByRules(in: name.bucket) }
 
-    /// Lets the node take one input in and carries its effects out. Safe to call from within an effect: the input waits.
+    /// Steps the node with `input` and performs the effects. If an effect calls this, the input is queued.
     func deliver(_ input: consuming NodeInput) {
         guard !self.isStepping else {
             self.inputsWaiting.append(input)
             return
         }
         self.isStepping = true
-        // The buffer is in nobody else's hands meanwhile, since no input is taken in before the end.
+        // Reusing the buffer is safe, because `isStepping` prevents reentry until the step ends.
         var effects: [NodeEffect] = []
         swap(&effects, &self.effects)
         self.step(input, into: &effects)
@@ -299,13 +294,13 @@ final class NodeShell {
     }
 
     private func step(_ input: NodeInput, into effects: inout [NodeEffect]) {
-        // In place, every access to the generator would be checked.
+        // Use a local copy to avoid an exclusivity check on every access to the generator.
         var random = self.random
         self.node.step(input, at: self.clock.now, random: &random, into: &effects)
         self.random = random
     }
 
-    /// The disk has answered; one call a batch.
+    /// Delivers a batch of replies from the store.
     func onStorage(_ replies: [StorageReply]) {
         self.readClock()
         self.storageInFlight -= replies.count
@@ -317,11 +312,11 @@ final class NodeShell {
         guard self.node.isServing else { return }
         if !self.isServing {
             self.isServing = true
-            // The first look at the time makes a node that has nobody to join a normal member.
+            // The first tick turns a node without a cluster to join into a normal member.
             self.deliver(.tick)
             self.board.givesRiakContexts.store(self.node.allMembersRead(.riakContexts), ordering: .relaxed)
         }
-        // The first node of a cluster serves in a moment, and says so then; all others wait for somebody, who may never come.
+        // A lone founder will serve shortly, so wait for that. Other nodes may wait for peers indefinitely.
         guard !self.node.isFormingAlone else { return }
         self.isReady = true
         self.warnOfOpenness()
@@ -332,7 +327,7 @@ final class NodeShell {
         self.clock = self.clock.synchronized()
         if let due = self.tickIsDue { self.longestDelay = max(self.longestDelay, self.now.instant.since(due)) }
         defer { self.tickIsDue = self.now.instant.advanced(by: self.node.options.tickInterval) }
-        // Once a second would be too late: a fast disk takes more than the whole reserve in that time.
+        // Checking once a second is too slow, because a fast disk can fill the whole reserve in that time.
         if let room = self.diskRoom?() { self.deliver(.room(room)) }
         self.deliver(.tick)
         if self.node.isDeparting, self.dismissRedisClients() { self.node.waitForClients(false) }
@@ -379,12 +374,12 @@ final class NodeShell {
 
     // MARK: - Effects
 
-    /// Carries out what a step led to, and takes in what was delivered meanwhile.
+    /// Performs the effects of a step, and then processes the inputs that were queued meanwhile.
     private func endTurn(_ effects: inout [NodeEffect]) {
         self.carryOut(&effects)
         var next = 0
         while next < self.inputsWaiting.count {
-            // Moved out, which is cheaper than a copy.
+            // Move the input out, which is cheaper than a copy.
             var input = NodeInput.tick
             swap(&input, &self.inputsWaiting[next])
             next += 1
@@ -398,7 +393,7 @@ final class NodeShell {
         self.isStepping = false
     }
 
-    /// Empties `effects`. Each is moved out at the end of the array, which is cheaper than copying it.
+    /// Performs and removes all `effects`. Reversing the array lets each be moved out instead of copied.
     private func carryOut(_ effects: inout [NodeEffect]) {
         if effects.count > 1 { effects.withUnsafeMutableBufferPointer { $0.reverse() } }
         while let effect = effects.popLast() { self.carryOut(effect) }
@@ -411,7 +406,7 @@ final class NodeShell {
         case .send(let node, let message): self.send(message, to: node)
         case .store(let request): self.store(request)
         case .persist(let members):
-            // The node waits for no answer to this one; its tag is none of the node's.
+            // The node expects no reply to this write, so the tag is not one of its own.
             guard let document = MembersDocument.encoded(members) else { return }
             self.store(.keep(StorageTag(rawValue: .max), document: .members, document))
         case .dial(let address): self.dial(address)
@@ -424,16 +419,16 @@ final class NodeShell {
         }
     }
 
-    /// Hands the disk a request at the end of the turn; a read that memory answers need not go there.
+    /// Adds a request to this turn's storage batch, unless it is a read that the record cache can answer.
     func store(_ request: consuming StorageRequest) {
         if self.answerFromMemory(request) { return }
-        // Taken out meanwhile: changed in place over a call, the property would be checked at every access.
+        // Move the batch out, to avoid an exclusivity check on every access to the property.
         var batch: [StorageRequest] = []
         swap(&batch, &self.storageBatch)
         batch.append(request)
         let isLong = batch.count >= Self.longBatch
         swap(&batch, &self.storageBatch)
-        // The disk begins with a long pipeline while the rest of it is still read.
+        // Let the store start on a long pipeline while the rest of it is still being read.
         if isLong { self.submitBatch() }
         self.scheduleFlush()
     }
@@ -443,7 +438,7 @@ final class NodeShell {
             return false
         }
         if case .record(let record, _) = outcome, record.readableBytes > ObjectRecord.largeBytes {
-            // No socket takes anything before the turn ends, so the rest goes by the reader's thread, which waits for this one.
+            // Nothing is sent until the turn ends, so leave further large reads to the throttled reader thread.
             guard self.longBytes + record.readableBytes <= self.memory.readAheadBytes else { return false }
             self.longBytes += record.readableBytes
             self.scheduleFlush()
@@ -452,13 +447,13 @@ final class NodeShell {
         return true
     }
 
-    /// Notes that `caller` has output; it leaves at the end of the turn.
+    /// Schedules the output of `caller` to be written at the end of the turn.
     func markDirty(_ caller: Caller) {
         self.dirtyCallers.append(caller)
         self.scheduleFlush()
     }
 
-    /// Notes that `link` has output; it leaves at the end of the turn.
+    /// Schedules the output of `link` to be written at the end of the turn.
     func markDirty(_ link: PeerLink) {
         self.dirtyLinks.append(link)
         self.scheduleFlush()
@@ -475,7 +470,7 @@ final class NodeShell {
         self.flushIsScheduled = false
         self.longBytes = 0
         self.submitBatch()
-        // What becomes dirty while writing waits for the next turn.
+        // Output that is added during these writes waits for the next turn.
         let links = self.dirtyLinks
         self.dirtyLinks.removeAll(keepingCapacity: true)
         for link in links { link.flush() }
@@ -486,7 +481,7 @@ final class NodeShell {
 
     private func submitBatch() {
         guard !self.storageBatch.isEmpty else { return }
-        // What a full queue has no room for goes at one of the next ticks; the node's own limits keep that from happening.
+        // If the queue is full, the rest is retried at a later tick. The node's own limits should prevent that.
         let taken = self.submit(self.storageBatch)
         guard taken > 0 else { return }
         self.storageInFlight += taken

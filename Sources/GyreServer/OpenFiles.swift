@@ -1,18 +1,18 @@
 import Glibc
 
-/// How many files and connections the process may have open, and who gets them.
+/// The process's limit on open files, and how it is divided.
 package enum OpenFiles {
-    /// What the system allows now; without an answer the usual 1,024.
+    /// The current soft limit, or the usual 1,024 if it cannot be determined.
     package static var most: Int {
         var limit = rlimit()
         guard getrlimit(self.resource, &limit) == 0 else { return 1_024 }
         return Int(clamping: min(limit.rlim_cur, 1 << 20))
     }
 
-    /// The part of `most` that HTTP clients get, and as much again peers, at most a thousand each.
+    /// The number of descriptors for HTTP clients, at most 1,024. Peers get the same number.
     package static func share(of most: Int) -> Int { min(1_024, most / 8) }
 
-    /// Raises the soft limit to the hard one, which is left alone.
+    /// Raises the soft limit to the hard limit.
     static func raise() {
         var limit = rlimit()
         guard getrlimit(self.resource, &limit) == 0, limit.rlim_cur < limit.rlim_max else { return }
@@ -24,13 +24,14 @@ package enum OpenFiles {
 }
 
 extension ShellLimits {
-    /// Lets in no more connections than `files` open files allow, tables, logs, peers and HTTP clients set aside.
+    /// Lowers the connection limits to fit into `files` descriptors, after reserving some for tables, logs, peers and
+    /// HTTP clients.
     ///
-    /// - Returns: how many tables may stay open.
+    /// - Returns: The number of tables that may stay open.
     package mutating func fit(files: Int) -> Int {
         let share = OpenFiles.share(of: files)
         let others = 64
-        // More than 500 only of what no connection needs.
+        // Tables get more than 500 descriptors only if connections do not need them.
         let tables = max(min(500, files / 8), (files - self.connectionsMax - 2 * share - others) / 2)
         self.peerConnectionsMax = min(self.peerConnectionsMax, share)
         self.connectionsMax = max(1, min(self.connectionsMax, files - tables - 2 * share - others))

@@ -14,7 +14,7 @@ struct SeedNames {
     /// The addresses that the node has as seeds already.
     var known: Set<PeerAddress> = []
     var isResolving = false
-    /// The seeds that the log last named as awaited, and when they are looked at next.
+    /// The awaited seeds that were last logged, and the earliest time at which they may be logged.
     var awaited: [PeerAddress] = []
     var reportAt = Instant.start.advanced(by: .seconds(3))
 
@@ -25,9 +25,10 @@ struct SeedNames {
         self.known = Set(options.allSeeds)
     }
 
-    /// The addresses that a seed's name stands for, none when nobody knows it.
+    /// Resolves a seed's name. The result is empty if the name is unknown.
     ///
-    /// Only those of the kind that the system would try first, since a machine that has IPv4 and IPv6 is still one.
+    /// Only addresses of the system's preferred family are returned, so that a machine with both IPv4 and IPv6 counts
+    /// once.
     static func addresses(of seed: PeerAddress) -> [PeerAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
@@ -84,7 +85,8 @@ extension ServerOptions {
 }
 
 extension NodeShell {
-    /// While the node has no ring, logs the seeds that it waits for, and adds the addresses that their names have gained.
+    /// While the node has no ring, logs the seeds that it waits for, and adds any new addresses to which their names
+    /// resolve.
     func resolveSeedsAgain() {
         guard !self.node.isFormed else { return }
         self.reportAwaitedSeeds()
@@ -116,10 +118,10 @@ extension NodeShell {
             metadata: ["seeds": "\(seeds.map(\.description).joined(separator: ","))"])
     }
 
-    /// Names that are remembered; of more, some are told again.
+    /// The maximum number of unresolved addresses that are remembered. Beyond it, some are logged again.
     private static let unresolvedMax = 64
 
-    /// Says once of each address that its name leads nowhere, until it does.
+    /// Records a failed dial. An unresolvable name is logged only once, until it resolves again.
     func noteDialFailed(_ address: PeerAddress, _ error: any Error) {
         self.counters.dialsFailed += 1
         defer { self.noteFault(at: address, error) }

@@ -1,18 +1,18 @@
 import Glibc
 import NIOCore
 
-/// Why a node does not start, or stops by itself. The text is one line for a person: what happened and what to try.
+/// Why a node does not start, or stops by itself. The text is one line that states the problem and a remedy.
 package enum ServerError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A setting makes no sense; the operator must change it.
+    /// A setting is invalid, and the operator must change it.
     case invalidOption(String)
     /// The address cannot be listened on.
     case cannotListen(String)
-    /// The data directory cannot be opened, is in use, or no longer does what it is told.
+    /// The data directory cannot be opened, is in use, or has failed.
     case storage(String)
-    /// The node may not be who its data directory says it is: it was removed, runs already, has an older disk, or other numbers.
+    /// The node may not use the identity in its data directory. It was removed, is already running, has a stale disk,
+    /// or was started with a different N or Q.
     case refused(String)
 
-    /// The line for a person.
     package var description: String {
         switch self {
         case .invalidOption(let text), .cannotListen(let text), .storage(let text), .refused(let text): text
@@ -20,7 +20,7 @@ package enum ServerError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The text of an error for a person. NIO's own description of a system error names Swift functions and `errno`.
+/// A human-readable description of `error`. NIO's own description of a system error names Swift functions and `errno`.
 func plainText(of error: any Error) -> String {
     guard let error = error as? IOError else { return "\(error)" }
     return String(cString: strerror(error.errnoCode))

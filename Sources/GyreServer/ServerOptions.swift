@@ -14,133 +14,133 @@ package let gyreVersion = "0.23.1"
 package enum DurabilityOption: String, Sendable, CaseIterable {
     /// Synced to disk before it is acknowledged.
     case always
-    /// Written, and synced a little later: a power cut may take what was acknowledged.
+    /// Synced shortly after it is acknowledged, so a power failure may lose an acknowledged write.
     case interval
-    /// Written, and synced when the system likes.
+    /// Synced whenever the operating system decides.
     case none
 }
 
-/// Everything an operator says about a node before it starts.
+/// The startup configuration of a node.
 package struct ServerOptions: Sendable {
-    /// What people call the node.
+    /// The human-readable name of the node.
     package var name: String
     /// The directory that belongs to this node alone.
     package var dataDirectory: String
-    /// Where it listens; port 0 takes a free port.
+    /// The address for peers and native clients. Port 0 selects a free port.
     package var listen = PeerAddress(host: "127.0.0.1", port: 7400)
-    /// Where peers and clients reach it, when that is not where it listens.
+    /// The address at which peers and clients reach the node, if it differs from `listen`.
     package var advertise: PeerAddress?
-    /// Where Redis clients are served; nil for nowhere, port 0 for a free port.
+    /// The address of the Redis listener, or nil for none. Port 0 selects a free port.
     package var resp: PeerAddress?
-    /// Where Sentinel clients are sent to reach it, when that is not `resp`; port 0 for the port of `resp`.
+    /// The Redis address that Sentinel clients are given, if it differs from `resp`. Port 0 means the port of `resp`.
     package var respAdvertise: PeerAddress?
     /// Whether the node answers Redis Cluster clients.
     package var isRespCluster = false
-    /// How connections are encrypted; nil for not at all.
+    /// The TLS configuration, or nil for no encryption.
     package var tls: TLSSettings?
-    /// What this node asks of everybody at least, whatever the cluster has agreed on.
+    /// The minimum authentication mode of this node, regardless of the cluster's mode.
     package var leastAccess = AccessMode.off
-    /// The most bytes that clients make this node keep; nil for a share of what the process may use.
+    /// The memory budget for clients in bytes. Nil selects a share of the memory that the process may use.
     package var memoryMax: Int?
-    /// The most bytes of the store's caches; nil lets them follow `memoryMax`.
+    /// The total size of the store's caches in bytes. Nil derives it from `memoryMax`.
     package var cacheMax: Int?
     var cacheBytes: Int {
         self.cacheMax
             ?? SystemMemory.defaultCacheBytes(
                 memoryBytes: self.memoryMax ?? SystemMemory.share, limit: SystemMemory.most)
     }
-    /// Threads that read, write and encrypt for Redis clients; nil for as many as suit the machine.
+    /// The number of threads that do I/O and encryption for Redis clients. Nil selects a number that suits the machine.
     package var socketThreads: Int?
-    /// More than that would wait for the node's own thread.
+    /// More threads would only wait for the node's event loop.
     package static let socketThreadsMax = 32
-    /// Whether a write goes to the other owners during the own sync.
+    /// Whether a write is sent to the other owners while the local fsync is still in progress.
     package var sendsEarly = false
     /// Whether Redis clients may run scripts.
     package var runsScripts = true
-    /// Where else the process serves clients of the node.
+    /// The addresses of the process's other client listeners.
     package var otherListeners: [PeerAddress] = []
     /// The audit log; nil for none.
     package var audit: AuditSettings?
-    /// Addresses to find the cluster by.
+    /// The addresses that the node contacts to find the cluster.
     package var seeds: [PeerAddress] = []
     /// The addresses of the seeds whose names resolved to several nodes at the start.
     var resolvedSeeds: [PeerAddress: [PeerAddress]] = [:]
-    /// The cluster's name; nodes of different names refuse each other.
+    /// The cluster's name. Nodes with different cluster names refuse each other.
     package var cluster = "gyre"
-    /// The region; empty for that of the other members, if they have one.
+    /// The name of the region. If it is empty, the node adopts the region of the other members, if any.
     package var region = ""
-    /// Where other regions reach it, when that is not where its peers do.
+    /// The address at which other regions reach the node, if it differs from the address for peers.
     package var regionAdvertise: PeerAddress?
     /// False for a copy of a region, which must never connect to the regions that its original is linked with.
     package var hasRegionLinks = true
-    /// The most bytes of the change log.
+    /// The maximum size of the change log.
     package var changeLogBytes = Int(RegionOptions().logBytesMax)
     /// The failure domain.
     package var zone = ""
     /// The share of the ring, relative to the others.
     package var weight = 1
-    /// Q, a power of two.
+    /// The number of partitions, Q, which must be a power of two.
     package var partitionCount = 1_024
-    /// N.
+    /// The number of replicas, N.
     package var replicas = 3
-    /// Whether somebody has said N, and it is not just the default.
+    /// Whether the operator specified N, as opposed to using the default.
     package var areReplicasGiven = true
-    /// R.
+    /// The read quorum, R.
     package var reads = 2
-    /// W.
+    /// The write quorum, W.
     package var writes = 2
-    /// Whether somebody has said R and W. If not, they are more than half of N once that has been changed.
+    /// Whether the operator specified R. An unspecified R or W becomes a majority of N when N is changed.
     package var areReadsGiven = true
-    /// See `areReadsGiven`.
+    /// Whether the operator specified W. See `areReadsGiven`.
     package var areWritesGiven = true
     /// When a write counts as durable.
     package var durability = DurabilityOption.always
-    /// About how often each partition is compared with each other owner; nil for none but those that a
-    /// change of the ring or an operator wants.
+    /// The approximate interval at which each partition is compared with each other owner. If nil, comparisons run only
+    /// for a ring change or at an operator's request.
     package var antiEntropyInterval: TimeSpan? = .seconds(600)
-    /// From this long on a request is worth a line in the log; nil for never.
+    /// Requests that take at least this long are logged. Nil disables that.
     package var slowThreshold: TimeSpan? = .milliseconds(500)
-    /// How long one pass of reading everything through takes.
+    /// The duration of one scrub, which reads all stored data.
     package var scrubPeriod = TimeSpan.seconds(24 * 3_600)
     /// Whether the node keeps its cluster from adopting a newer format.
     package var holdsFormat = false
-    /// How fast repairs, transfers and hints go, in percent of what is usual.
+    /// The speed of repairs, transfers and hinted handoff, in percent of the default.
     package var pace = 100
-    /// How long after their time expired values are taken from the disk.
+    /// How long after their expiry values are removed from disk.
     package var expiryDelay = TimeSpan.seconds(120)
-    /// The shortest such delay: clocks may differ by a tenth of it.
+    /// The minimum of `expiryDelay`. Clocks may differ by up to a tenth of the delay.
     private static let expiryDelayLeast = TimeSpan.seconds(10)
-    /// Hints kept for other nodes, in bytes, at most.
+    /// The maximum total size of the hints that are stored for other nodes.
     package var hintBytesMax: UInt64 = 1 << 30
-    /// Whether a healthy node stands in for an owner that cannot be reached.
+    /// Whether a fallback node accepts writes in place of an unreachable owner.
     package var isSloppy = true
     /// Whether Redis databases default to `sloppy=off` until the cluster has stored a choice; nil if the option is not set.
     package var isRedisStrict: Bool?
-    /// The longest time that a node may have been away from a cluster that went on without it; nil for any.
+    /// The longest allowed absence of a node from a running cluster, or nil for no limit.
     package var awayMax: TimeSpan? = .seconds(30 * 24 * 3_600)
-    /// A node that starts with an empty disk takes the place of a dead one that has its name, once that has been dead for so long; nil
-    /// for never.
+    /// A node that starts with an empty disk replaces a node of the same name that has been dead for this long. Nil
+    /// disables the replacement.
     package var replaceAfter: TimeSpan? = .seconds(600)
-    /// Whether it waits for an operator before it takes a share of the ring of a cluster that is there.
+    /// Whether the node waits for an operator before it takes partitions in an existing cluster.
     package var isHeld = false
-    /// What this program reads.
+    /// The latest format that this program supports.
     package var format = FormatVersion.newest
-    /// Requests that the node works on at the same time; more are refused.
+    /// The maximum number of concurrent requests. Further requests are refused.
     package var inFlightMax = 16_384
     /// Largest value a client may put, in bytes.
     package var valueBytesMax = 32 << 20
-    /// Where each setting was found, by its name; those that are not here have their defaults.
+    /// The source of each setting, by name. Settings that are missing here have their defaults.
     package var origins: [String: SettingOrigin] = [:]
-    /// The settings of what runs beside the node, by name and as text: only to be shown.
+    /// The settings of the process's other components, by name. They are only displayed.
     package var otherSettings: [String: String] = [:]
 
-    /// Defaults for a node of that name in that directory.
+    /// Creates options with default values.
     package init(name: String, dataDirectory: String) {
         self.name = name
         self.dataDirectory = dataDirectory
     }
 
-    /// Where Redis clients reach the node; nil where it serves none.
+    /// The address at which Redis clients reach the node, or nil if it has no Redis listener.
     var advertisedResp: PeerAddress? {
         guard let resp = self.resp else { return nil }
         if let given = self.respAdvertise {
@@ -150,7 +150,7 @@ package struct ServerOptions: Sendable {
         return PeerAddress(host: (self.advertise ?? self.listen).host, port: resp.port)
     }
 
-    /// Reads a pace as people write it, `50%` or `50`; `validate` looks at its range.
+    /// Parses a pace such as `50%` or `50`. `validate` checks its range.
     package static func pace(in text: String) throws(ServerError) -> Int {
         guard let percent = Int(text.hasSuffix("%") ? String(text.dropLast()) : text) else {
             throw .invalidOption("pace must be a whole percentage such as 50%, not '\(text)'")
@@ -158,14 +158,14 @@ package struct ServerOptions: Sendable {
         return percent
     }
 
-    /// Refuses a pace that there is not.
+    /// Throws if `pace` is out of range.
     static func check(pace: Int) throws(ServerError) {
         let range = NodeOptions.paces
         guard !range.contains(pace) else { return }
         throw .invalidOption("pace must be between \(range.lowerBound)% and \(range.upperBound)%, not \(pace)%")
     }
 
-    /// Refuses what no node can be started with, naming the setting, its value and what would do.
+    /// Throws if a setting is invalid. The error names the setting, its value and the valid values.
     package func validate() throws(ServerError) {
         guard MemberRecord.isName(self.name) else {
             throw .invalidOption(

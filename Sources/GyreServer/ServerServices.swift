@@ -1,7 +1,7 @@
 import NIOCore
 package import ServiceLifecycle
 
-/// The disk threads as a service: stopped last, because what is in flight needs them.
+/// The storage threads as a service. It stops last, because requests in flight need it.
 struct StorageService: Service {
     let server: GyreServer
 
@@ -11,7 +11,7 @@ struct StorageService: Service {
     }
 }
 
-/// Listener and node as a service: a graceful shutdown drains it; a failing disk ends it with an error.
+/// The node and its listeners as a service. A graceful shutdown drains it, and a disk failure ends it with an error.
 struct NodeService: Service {
     let server: GyreServer
 
@@ -29,9 +29,9 @@ struct NodeService: Service {
 }
 
 extension GyreServer {
-    /// The services of a running server, in the order in which they are started; stopped in reverse.
+    /// The services of a running server, in start order. They stop in reverse order.
     ///
-    /// `listeners` stop before the node, so that it still answers what was asked through them.
+    /// `listeners` stop before the node, so that it can still answer their pending requests.
     package func services(listeners: [any Service]) -> [any Service] {
         [StorageService(server: self), NodeService(server: self)] + listeners
     }

@@ -2,10 +2,10 @@ import GyreBase
 import GyreSystem
 import NIOCore
 
-/// The two clocks of a shell, read once per event of its loop.
+/// The monotonic and wall clocks of a shell, which are read once per event. Confined to the shell's loop.
 ///
-/// The wall clock is asked on `synchronize` only and carried forward by the monotonic one in between, which halves
-/// the cost of a reading. Confined to the shell's loop.
+/// The wall clock is read only by `synchronize`. In between, it is advanced by the monotonic clock, which halves the
+/// cost of a reading.
 struct ShellClock {
     private let origin: NIODeadline
     private var wallMilliseconds: UInt64 = 0
@@ -20,17 +20,17 @@ struct ShellClock {
         self.synchronize()
     }
 
-    /// The clocks after a reading of the monotonic one.
+    /// Returns a copy with a new reading of the monotonic clock.
     ///
-    /// A new value instead of a change in place: the shell's property is then only ever loaded and stored, which needs no
-    /// check for overlapping accesses at any of its many readers.
+    /// Because this does not mutate in place, the shell's property is only ever loaded and stored. Its many readers
+    /// then need no exclusivity check.
     func reading() -> ShellClock {
         var clock = self
         clock.read()
         return clock
     }
 
-    /// The clocks after a reading of both.
+    /// Returns a copy with new readings of both clocks.
     func synchronized() -> ShellClock {
         var clock = self
         clock.synchronize()

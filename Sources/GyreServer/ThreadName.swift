@@ -1,9 +1,9 @@
 import Glibc
 package import NIOCore
 
-/// What `top -H` and debuggers call a thread.
+/// Names threads for `top -H` and debuggers.
 package enum ThreadName {
-    /// The kernel keeps 15 bytes of it (proc(5)).
+    /// Names the thread of `loop`. The kernel truncates the name to 15 bytes (proc(5)).
     package static func set(_ name: String, of loop: any EventLoop) {
         loop.execute {
             let file = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)

@@ -2,9 +2,10 @@ import GyreBase
 import GyreMessages
 import GyreNode
 
-/// Requests whose answers go to closures, and so to nobody's connection. Confined to the shell's loop.
+/// Sends requests to the node and passes the responses to closures instead of a connection. Confined to the shell's
+/// loop.
 final class CallbackCaller {
-    /// The number that answers carry.
+    /// The ID in the `ConnectionTable`, by which responses are routed to this caller.
     let id: UInt64
     private unowned let shell: NodeShell
     private var waiting = RequestSlots<(ClientResponse) -> Void>()
@@ -14,7 +15,7 @@ final class CallbackCaller {
         self.shell = shell
     }
 
-    /// Hands a request to the node; `then` is called once.
+    /// Sends a request to the node. `then` is called once.
     func ask(
         _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext? = nil,
         then: @escaping (ClientResponse) -> Void
@@ -27,15 +28,15 @@ final class CallbackCaller {
         }
     }
 
-    /// The same about a transaction.
+    /// Sends a transaction request to the node. `then` is called once.
     func ask(_ request: TransactionRequest, then: @escaping (ClientResponse) -> Void) {
         self.shell.deliver(.transaction(ReplyAddress(connection: self.id, request: self.waiting.insert(then)), request))
     }
 
-    /// The node has answered.
+    /// Passes the node's response to the closure that waits for it.
     func reply(_ response: ClientResponse, to request: UInt64) { self.waiting.take(request)?(response) }
 
-    /// The node answers nobody any more.
+    /// Fails all pending requests with a timeout, because the node will not answer them.
     func close() {
         for then in self.waiting.takeAll() { then(.failed(.timeout)) }
     }

@@ -1,40 +1,40 @@
 import GyreMessages
 
-/// Whoever asked the node something and is to be answered: one case for each kind of caller.
+/// The sender of requests to the node, which receives the responses. Confined to the shell's loop.
 ///
-/// A closed list instead of a protocol, so that the native path stays free of existentials. Confined to the shell's loop.
+/// It is an enum instead of a protocol, so that the native path stays free of existentials.
 enum Caller {
     /// A client or peer that speaks Gyre's own protocol.
     case native(InboundConnection)
     /// A client that speaks the Redis protocol.
     case resp(RedisConnection)
-    /// Code of this process, like the HTTP server.
+    /// Code in this process, such as the HTTP server.
     case local(LocalCaller)
-    /// Commands that come to their end whatever becomes of their client.
+    /// Commands that run to completion even if their client disconnects.
     case calls(CallbackCaller)
 
-    /// Takes the answer to one request in.
+    /// Delivers the response to one request.
     func reply(_ response: ClientResponse, to request: UInt64) {
         switch self {
         case .native(let connection): connection.reply(response, to: request)
-        // Its commands ask through `calls`.
+        // Redis commands send their requests through `calls`.
         case .resp: break
         case .local(let local): local.reply(response, to: request)
         case .calls(let calls): calls.reply(response, to: request)
         }
     }
 
-    /// Writes what this turn produced.
+    /// Writes the output of this turn of the event loop.
     func flush() {
         switch self {
         case .native(let connection): connection.flush()
         case .resp(let connection): connection.flush()
-        // Their answers are promises and closures, which are kept and called at once.
+        // These buffer no output, because their promises and closures are completed immediately.
         case .local, .calls: break
         }
     }
 
-    /// Ends it; what is to be written already still leaves.
+    /// Closes the caller. Output that is already buffered is still written.
     func close() {
         switch self {
         case .native(let connection): connection.close()
@@ -44,7 +44,7 @@ enum Caller {
         }
     }
 
-    /// Whether it is a socket, which counts among the connections.
+    /// Whether the caller has a socket, and so counts as a connection.
     var isConnection: Bool {
         switch self {
         case .native, .resp: true

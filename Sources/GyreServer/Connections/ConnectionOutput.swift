@@ -5,27 +5,29 @@ import GyreWire
 import Logging
 import NIOCore
 
-/// What one connection has to say in this turn of the loop; it leaves as one write at the turn's end.
+/// The output of one connection in this turn of the event loop. It is sent as one write at the end of the turn.
 ///
-/// A property of a class is checked whenever it is changed over a call, so all of this is one value whose methods are called once for
-/// each answer. What leaves is taken out first: while a channel writes, it may ask for more.
+/// Mutating a class property across a call costs an exclusivity check, so all of this state is one value, with one
+/// method call per response. Bytes are moved out before they are written, because the channel may call back for more
+/// output during a write.
 struct ConnectionOutput {
-    /// Written by the encoders, which append.
+    /// The buffer to which the encoders append.
     var bytes = ByteBuffer()
-    /// The short way out, where there is one.
+    /// Writes short output directly to the socket, if the connection allows that.
     var outlet: (any Outlet)?
-    /// Bytes that the channel was given so far.
+    /// The total bytes that have been passed to the channel.
     private(set) var handedBytes = 0
     private var countedBytes = 0
     private var isAnnounced = false
     private var hasPassed = false
-    /// What the channel had at the last look, and how many writes will lead to another look when they have left.
+    /// The channel's unsent bytes at the last memory check, and the number of writes that will trigger another check
+    /// when they complete.
     fileprivate var pendingBytes = 0
     fileprivate var looksToCome = 0
-    /// Long frames, and the output that preceded each. `bytes` leaves after all of them.
+    /// Long frames, and the output that preceded each. `bytes` is sent after all of them.
     private var queue: [QueuedFrame] = []
     private var isWritingQueue = false
-    /// The bytes of `queue` that the channel was not given yet.
+    /// The bytes of `queue` that have not been passed to the channel yet.
     private(set) var queuedBytes = 0
 
     private struct QueuedFrame {
@@ -34,35 +36,36 @@ struct ConnectionOutput {
         var unsentBytes: Int
     }
 
-    /// Bytes that the socket did not take yet. Those in the channel count only while it is certain that their leaving is noticed.
+    /// The bytes that the socket has not accepted yet. Bytes in the channel count only while a later check is certain
+    /// to notice that they were sent.
     var unsentBytes: Int {
         self.bytes.readableBytes + self.queuedBytes + (self.looksToCome > 0 || self.hasPassed ? self.pendingBytes : 0)
     }
 
-    /// From this many bytes on, the output of a turn goes to the channel in pieces: one buffer can hold 4 GiB, and what it holds is
-    /// copied whenever it grows.
+    /// At this size, output is passed to the channel before the turn ends. A buffer holds at most 4 GiB, and its
+    /// contents are copied whenever it grows.
     private static let pieceBytes = 4 << 20
 
-    /// What one connection may keep without being looked at.
+    /// The output that one connection may buffer without a memory check.
     static let lookBytes = 64 << 10
 
-    /// What one answer has added.
+    /// The effect of appending one response.
     struct Added {
         let bytes: Int
-        /// Whether the shell must be told that there is something to write: once a turn.
+        /// Whether this is the first output of the turn, so that the shell must schedule a flush.
         let isFirst: Bool
-        /// Whether a piece should leave before the turn ends.
+        /// Whether the output is large enough to be passed to the channel before the turn ends.
         let hasPiece: Bool
     }
 
-    /// Appends the answer to a client that speaks Gyre's own protocol.
+    /// Appends a response in Gyre's own protocol.
     mutating func append(_ response: ClientResponse, tag: UInt64) throws(WireError) -> Added {
         let before = self.bytes.readableBytes
         try FrameEncoder.encode(response, tag: tag, into: &self.bytes)
         return self.added(since: before)
     }
 
-    /// Appends the answer to a Redis client.
+    /// Appends a reply in the Redis protocol.
     mutating func append(_ reply: Reply, _ version: ProtocolVersion) -> Added {
         let before = self.bytes.readableBytes
         ReplyEncoder.write(reply, version, into: &self.bytes)
@@ -85,7 +88,7 @@ struct ConnectionOutput {
     /// Whether a long frame has to be written before anything else.
     var hasQueue: Bool { !self.queue.isEmpty }
 
-    /// Appends a long frame of about `bytes`, which is being encoded.
+    /// Appends a long frame that is still being encoded. `bytes` is its estimated size.
     mutating func append(_ frame: EventLoopFuture<FrameParts>, bytes: Int) {
         let earlier = self.bytes
         self.bytes = ByteBuffer()
@@ -104,7 +107,7 @@ struct ConnectionOutput {
         return self.queue[0].frame
     }
 
-    /// The channel was given a piece of the first queued frame.
+    /// Records that a piece of the first queued frame was passed to the channel.
     fileprivate mutating func noteQueuedPiece(_ bytes: Int) {
         let counted = min(bytes, self.queue[0].unsentBytes)
         self.queue[0].unsentBytes -= counted
@@ -118,27 +121,27 @@ struct ConnectionOutput {
         self.isWritingQueue = false
     }
 
-    /// Whether so much was handed over since the last look that the socket may hold a good part of it back.
+    /// Whether enough output was passed to the channel since the last memory check that another check is due.
     mutating func isLookDue() -> Bool {
         guard self.handedBytes &- self.countedBytes >= Self.lookBytes else { return false }
         self.countedBytes = self.handedBytes
         return true
     }
 
-    /// Whether the shell must be told that there is something to write: true once a turn.
+    /// Returns true once per turn, when the shell must schedule a flush.
     mutating func announce() -> Bool {
         if self.isAnnounced { return false }
         self.isAnnounced = true
         return true
     }
 
-    /// Takes a piece out, which the channel flushes with the rest of the turn.
+    /// Removes the buffered output before the turn ends. The channel flushes it together with the rest of the turn.
     mutating func takePiece() -> ByteBuffer {
         self.hasPassed = true
         return self.take()
     }
 
-    /// Takes out what is left at the end of the turn; nil when there is nothing to flush.
+    /// Removes the remaining output at the end of the turn. Returns nil if there is nothing to flush.
     mutating func takeRest() -> ByteBuffer? {
         self.isAnnounced = false
         guard self.bytes.readableBytes > 0 || self.hasPassed else { return nil }
@@ -146,12 +149,13 @@ struct ConnectionOutput {
         return self.take()
     }
 
-    /// Ends the turn of the usual short answers by the outlet, and says how many bytes it took. What is left is for `takeRest`.
+    /// Sends short output through the outlet at the end of the turn, which is the common case. Returns the number of
+    /// bytes sent. Any remainder is left for `takeRest`.
     mutating func sendShort(keeping bytesMax: Int) -> Int {
         let count = self.bytes.readableBytes
         guard count > 0, count < Self.lookBytes, !self.hasPassed else { return 0 }
         if self.handedBytes &+ count &- self.countedBytes >= Self.lookBytes {
-            // As good as a look.
+            // A drained outlet buffers nothing, which is equivalent to a memory check.
             guard self.outlet?.isDrained == true else { return 0 }
             self.countedBytes = self.handedBytes
         }
@@ -169,7 +173,7 @@ struct ConnectionOutput {
         return taken
     }
 
-    /// Uses the room of what was written again, up to `bytesMax`, unless something was said while the channel wrote.
+    /// Reuses the written buffer if its capacity is at most `bytesMax`, and no output was added during the write.
     mutating func reuse(_ written: inout ByteBuffer, upTo bytesMax: Int) {
         guard self.bytes.readableBytes == 0, written.capacity <= bytesMax else { return }
         written.clear()
@@ -177,33 +181,33 @@ struct ConnectionOutput {
     }
 }
 
-/// A connection that somebody opened to this node and that is answered on: how it writes, how it holds back what it cannot take in, and
-/// how it notices that nobody takes the answers.
+/// An inbound connection on which this node sends responses. The extension implements writing, backpressure, and the
+/// detection of clients that stop reading.
 protocol AnsweringConnection: ChannelHandler {
     var shell: NodeShell { get }
-    /// The connection as the shell knows it.
+    /// This connection's entry in the shell's `ConnectionTable`.
     var caller: Caller { get }
     var context: ChannelHandlerContext? { get }
     var output: ConnectionOutput { get set }
-    /// Bytes of answers that the client makes the node keep, besides those that the channel has.
+    /// The bytes of responses that are buffered for the client, excluding those in the channel.
     var answerBytes: Int { get }
-    /// Those of all answers that the shell knows of.
+    /// The bytes of responses that are currently charged to the memory budget.
     var countedBytes: Int { get set }
-    /// Room for output that a silent connection may keep.
+    /// The maximum capacity of the output buffer that an idle connection retains.
     static var idleOutputBytesMax: Int { get }
-    /// What the channel has said last.
+    /// The channel's most recently reported writability.
     var isWritable: Bool { get }
-    /// Whether nothing more is read.
+    /// Whether the connection is closing, and so reads no more input.
     var isClosing: Bool { get set }
-    /// Whether everything is answered, so that a connection that is closing may end.
+    /// Whether all requests have been answered, so that a closing connection may end.
     var isAnswered: Bool { get }
     var isReadingPaused: Bool { get set }
     var outputWatch: StallWatch? { get set }
-    /// Whether one more request may be read: in number, in bytes, and in what its answer is likely to add.
+    /// Whether the limits on request count, request bytes and expected response bytes allow another request.
     var hasRoom: Bool { get }
-    /// Takes in bytes from the other side.
+    /// Accepts bytes from the remote end.
     func receive(_ bytes: ByteBuffer)
-    /// Reads what was received.
+    /// Parses and starts the requests that have been received.
     func readOn()
     /// Decides whether the socket is read. Called when a pause begins or ends, and whenever one could have ended.
     func regulateInput()
@@ -221,19 +225,19 @@ extension AnsweringConnection {
         try? self.context?.channel.syncOptions?.setOption(.autoRead, value: isOn)
     }
 
-    /// Has the output of this turn written at its end.
+    /// Schedules a flush at the end of this turn.
     func announceOutput() {
         if self.output.announce() { self.shell.markDirty(self.caller) }
     }
 
-    /// Does what an answer makes necessary.
+    /// Schedules a flush, passes on large output and updates the memory budget, as required by an appended response.
     func note(_ added: ConnectionOutput.Added) {
         if added.isFirst { self.shell.markDirty(self.caller) }
         if added.hasPiece { self.passPiece() }
         if added.bytes >= ConnectionOutput.lookBytes { self.countMemory() }
     }
 
-    /// Tells the shell what the client makes the node keep now, if that is worth a look.
+    /// Charges the client's buffered responses to the memory budget. Less than `lookBytes` counts as zero.
     func countMemory() {
         guard let context = self.context else { return }
         self.output.pendingBytes = context.pendingBytes
@@ -243,13 +247,13 @@ extension AnsweringConnection {
         self.countedBytes += change
     }
 
-    /// Gives everything back, as the connection has ended.
+    /// Releases the closed connection's charge on the memory budget.
     func forgetMemory() {
         self.shell.memory.give(self.countedBytes)
         self.countedBytes = 0
     }
 
-    /// Hands long bytes to the channel as they are, behind what there is to say so far.
+    /// Passes a large buffer to the channel without copying it, after the output that is already buffered.
     func pass(_ bytes: ByteBuffer) {
         self.passPiece()
         self.output.bytes = bytes
@@ -258,7 +262,7 @@ extension AnsweringConnection {
         self.countMemory()
     }
 
-    /// Hands a long output to the channel before the turn ends.
+    /// Passes the buffered output to the channel before the turn ends.
     private func passPiece() {
         guard let context = self.context else { return }
         let piece = self.output.takePiece()
@@ -266,7 +270,7 @@ extension AnsweringConnection {
         context.write(NIOAny(piece), promise: nil)
     }
 
-    /// Writes what this turn produced; then the turn's room may be used for more requests.
+    /// Writes the output of this turn, and resumes reading if that has made room.
     func flush() {
         guard let context = self.context else { return }
         if self.output.hasQueue { return self.writeQueue(context) }
@@ -274,13 +278,13 @@ extension AnsweringConnection {
         var rest = self.output.takeRest()
         self.shell.counters.sentBytes &+= UInt64(sent + (rest?.readableBytes ?? 0))
         if self.isClosing, self.isAnswered {
-            // Closing at once would throw away what the socket did not take yet.
+            // Closing at once would discard the bytes that the socket has not accepted yet.
             context.writeAndFlush(NIOAny(rest ?? ByteBuffer())).assumeIsolated().whenComplete { _ in
                 context.close(promise: nil)
             }
             return self.watchOutput(context)
         }
-        // Without a second owner, or its room could not be used again.
+        // `take` keeps the buffer uniquely referenced, so that it can be reused.
         if var rest = rest.take() {
             if self.output.isLookDue() || self.countedBytes > 0 {
                 self.output.looksToCome += 1
@@ -326,12 +330,12 @@ extension AnsweringConnection {
         if let context = self.context, self.waitsForReader { self.watchOutput(context) }
     }
 
-    /// Whether nothing goes on until the other side takes answers.
+    /// Whether progress depends on the remote end reading its responses.
     var waitsForReader: Bool {
         self.isReadingPaused && self.output.looksToCome > 0 || !self.isWritable || self.output.hasQueue
     }
 
-    /// Reads on, if there is room again.
+    /// Resumes reading requests if there is room again.
     func resumeReading() {
         guard self.isReadingPaused, !self.isClosing else { return }
         guard self.hasRoom else { return self.regulateInput() }
@@ -341,7 +345,7 @@ extension AnsweringConnection {
         if !self.isReadingPaused { self.regulateInput() }
     }
 
-    /// Closes the connection when the other side takes none of the answers that wait for it.
+    /// Closes the connection if the remote end stops reading its pending responses.
     private func watchOutput(_ context: ChannelHandlerContext) {
         let watch = self.outputWatch ?? StallWatch()
         self.outputWatch = watch
@@ -361,6 +365,6 @@ extension AnsweringConnection {
         }
     }
 
-    /// The other side's address, for the log.
+    /// The remote address, for the log.
     var remote: String { self.context?.remoteAddress?.text ?? "unknown" }
 }

@@ -1,9 +1,9 @@
 import GyreBase
 
-/// The listeners of a shell, found by a number that is never used twice. Confined to the shell's loop.
+/// The callers of a shell, indexed by an ID that is never reused. Confined to the shell's loop.
 ///
-/// The number's low half is the place in an array, so that an answer finds its listener without hashing; its high half
-/// counts how often the place was used, so that an answer to a listener that is gone finds nothing.
+/// The lower half of an ID is an array index, so a response finds its caller without hashing. The upper half is the
+/// generation of that slot, so a response to a closed caller finds nothing.
 struct ConnectionTable {
     private struct Place {
         var generation: UInt32 = 0
@@ -14,10 +14,10 @@ struct ConnectionTable {
     private var free: [UInt32] = []
     private var handshakes: [(deadline: Instant, id: UInt64)] = []
     private var handshakesDone = 0
-    /// Open connections; local clients are none.
+    /// The number of open connections. Local clients are not counted.
     private(set) var count = 0
 
-    /// Takes a place for a listener that is made with its number.
+    /// Allocates an ID, creates a caller with it by calling `make`, and inserts that caller.
     mutating func insert<Made>(_ caller: (Made) -> Caller, make: (UInt64) -> Made) -> Made {
         let index: UInt32
         if let known = self.free.popLast() {
@@ -34,10 +34,10 @@ struct ConnectionTable {
         return made
     }
 
-    /// Gives the connection of that number until `deadline` to introduce itself.
+    /// Requires the connection `id` to complete its handshake by `deadline`.
     mutating func expectHandshake(of id: UInt64, by deadline: Instant) { self.handshakes.append((deadline, id)) }
 
-    /// Gives the place of a closed listener free.
+    /// Frees the slot of a closed caller.
     mutating func remove(_ id: UInt64) {
         guard let caller = self[id] else { return }
         let index = Int(UInt32(truncatingIfNeeded: id))
@@ -47,19 +47,19 @@ struct ConnectionTable {
         if caller.isConnection { self.count -= 1 }
     }
 
-    /// The listener of that number, while it is open.
+    /// The caller with this ID, or nil if it has closed.
     subscript(_ id: UInt64) -> Caller? {
         let index = Int(UInt32(truncatingIfNeeded: id))
         guard index < self.places.count, UInt64(self.places[index].generation) == id >> 32 else { return nil }
         return self.places[index].caller
     }
 
-    /// All open listeners.
+    /// All open callers.
     var all: [Caller] { self.places.compactMap(\.caller) }
 
-    /// The connections whose time to introduce themselves is over; the caller sees whether they did.
+    /// Returns the connections whose handshake deadline has passed, whether or not they completed the handshake.
     ///
-    /// Every connection gets the same time, so the deadlines are in order and only the first need to be looked at.
+    /// All connections have the same timeout, so the deadlines are sorted and only the first ones need to be checked.
     mutating func takeHandshakesOverdue(at now: Instant) -> [InboundConnection] {
         var overdue: [InboundConnection] = []
         while self.handshakesDone < self.handshakes.count, self.handshakes[self.handshakesDone].deadline <= now {
@@ -77,9 +77,10 @@ struct ConnectionTable {
 }
 
 extension NodeShell {
-    /// Lets `change` change the table of listeners.
+    /// Calls `change` on the table of callers.
     ///
-    /// The table is taken out meanwhile: changed in place over a call, the property would be checked at every look into it.
+    /// The table is moved out of the property meanwhile. Mutating it in place across a call would add an exclusivity
+    /// check to every access.
     func changeCallers<Outcome>(_ change: (inout ConnectionTable) -> Outcome) -> Outcome {
         var table = ConnectionTable()
         swap(&table, &self.connections)
@@ -87,7 +88,7 @@ extension NodeShell {
         return change(&table)
     }
 
-    /// The handler of a connection that was just accepted.
+    /// Creates the handler for a newly accepted native connection.
     func makeConnection(_ access: ConnectionAccess = ConnectionAccess()) -> InboundConnection {
         self.readClock()
         let deadline = self.now.instant.advanced(by: self.limits.handshakeTimeout)
@@ -98,7 +99,7 @@ extension NodeShell {
         return connection
     }
 
-    /// The handler of a Redis client's connection that was just accepted.
+    /// Creates the handler for a newly accepted Redis connection.
     func makeRedisConnection() -> RedisConnection {
         self.readClock()
         self.respConnections += 1
@@ -106,7 +107,7 @@ extension NodeShell {
         return self.changeCallers { $0.insert(Caller.resp) { RedisConnection(id: $0, number: number, shell: self) } }
     }
 
-    /// A local client for code of this process.
+    /// Creates a caller for code in this process.
     func makeLocalClient(_ limits: LocalClientLimits) -> LocalCaller {
         self.changeCallers { $0.insert(Caller.local) { LocalCaller(id: $0, shell: self, limits: limits) } }
     }

@@ -7,7 +7,8 @@ import NIOCore
 extension InboundConnection {
     private static var tooLarge: ClientResponse { .failed(.tooLarge(limit: UInt64(WireLimits.recordFrameBytesMax))) }
 
-    /// Appends an answer, or why it cannot be sent; returns how many bytes it has.
+    /// Appends a response, or an error if it is too large to send. Returns the size of the response, or zero after an
+    /// error.
     func write(_ response: ClientResponse, tag: UInt64) -> Int {
         do throws(WireError) {
             let added = try self.output.append(response, tag: tag)
@@ -20,7 +21,7 @@ extension InboundConnection {
         }
     }
 
-    /// The same for an answer with long records, which is converted and encoded on another thread and written in pieces.
+    /// Appends a response with long records, which is converted and encoded on another thread and written in pieces.
     func write(long response: ClientResponse, tag: UInt64, for format: FormatVersion, asDigests: Bool) -> Int {
         let encoded = self.shell.encodeAside(convertsRecords: format < .largeValues) {
             try FrameEncoder.parts(of: response.converted(to: format, asDigests: asDigests), tag: tag)

@@ -10,21 +10,21 @@ import GyreWire
 import Logging
 import NIOCore
 
-/// A connection that somebody opened to this node: a client, or a peer that speaks and is answered elsewhere.
+/// An inbound connection in Gyre's own protocol, from a client or a peer. Replies to a peer use a `PeerLink` instead.
 ///
-/// Confined to the shell's loop. The first frame must be a `Hello`; what cannot be read is counted, answered with a reason
-/// where that is possible, and ends this connection only.
+/// The first frame must be a `Hello`. An invalid frame is counted, is answered with a reason if possible, and closes
+/// only this connection. Confined to the shell's loop.
 final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Who is on the other side, as far as is known.
+    /// The state of the connection, and the role of the remote end.
     private enum Phase {
         case handshake
-        /// With the protocol version that it speaks.
+        /// A client, with its protocol version.
         case client(FormatVersion)
         case peer(NodeID)
-        /// A `RegionLink` behind this handler gets all bytes.
+        /// A node of another region. All bytes are passed on to a `RegionLink`.
         case region
         case closed
     }
@@ -35,7 +35,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let bytes: Int
         let started: Instant
         let operation: OperationKind
-        /// The bucket whose keys it lists.
+        /// For a listing, its bucket.
         var listed: ByteBuffer?
         var isFeed = false
         /// Whether the node lists records for an older client that asked for their digests.
@@ -47,14 +47,14 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         var isRead: Bool { self.operation == .get || self.operation == .other || self.returnsMembers }
     }
 
-    /// The number that answers carry.
+    /// The ID in the `ConnectionTable`, by which responses are routed to this connection.
     let id: UInt64
     let shell: NodeShell
     private(set) var context: ChannelHandlerContext?
     private var decoder = FrameDecoder()
     private var phase = Phase.handshake
     var output = ConnectionOutput()
-    /// What the channel says, kept here since every frame asks for it.
+    /// The channel's writability, cached because every frame checks it.
     private(set) var isWritable = false
     var countedBytes = 0
     var isClosing = false
@@ -62,29 +62,29 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     var outputWatch: StallWatch?
     private var inFlight = RequestSlots<InFlight>()
     private var inFlightCount = 0
-    /// Those in flight whose answer is likely to carry values.
+    /// The number of requests in flight whose response is likely to carry values.
     private var readsInFlight = 0 { didSet { self.shell.coming.count(self.readsInFlight, inPlaceOf: oldValue) } }
     private var requestBytes = 0
-    /// Bytes of a client's frame that is not whole yet, as far as they are charged.
+    /// The bytes of an incomplete client frame that are charged to the memory budget.
     private var unfinishedBytes = 0
     private var pace = AnswerPace()
-    /// Whether the connection is encrypted, and whose certificate was shown.
+    /// Whether the connection is encrypted, and the certificate that the remote end presented.
     private(set) var security = ConnectionSecurity(isEncrypted: false)
-    /// Who asks.
+    /// The identity and permissions of the client.
     private(set) var access: ConnectionAccess
-    /// What a client calls itself, and when it said so; nil for anybody else.
+    /// The client's name and the time of its handshake. Nil unless the remote end is a client.
     private(set) var hello: (name: String, at: Instant)?
-    /// Its last request.
+    /// The kind and time of the client's last request.
     private(set) var last: (operation: OperationKind, at: Instant)?
     private(set) lazy var origin = AccessOrigin(
         listener: self.access.requester == .owner && !self.security.isEncrypted ? "socket" : "gyre",
         address: self.remote)
-    /// When the audit log was last told that it reads for a backup.
+    /// When a backup read on this connection was last written to the audit log.
     private var backupNotedAt: Instant?
 
     static let idleOutputBytesMax = ConnectionOutput.lookBytes
 
-    /// - Parameter access: who asks, where that is known before anything is said.
+    /// - Parameter access: The client's identity, if it is known before the handshake.
     init(id: UInt64, shell: NodeShell, access: ConnectionAccess) {
         self.id = id
         self.shell = shell
@@ -92,7 +92,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     var caller: Caller { .native(self) }
-    /// What is still asked when a connection closes gets no answer.
+    /// Always true, because a closing connection does not wait for its requests in flight.
     var isAnswered: Bool { true }
 
     // MARK: - The channel
@@ -106,7 +106,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     func channelActive(context: ChannelHandlerContext) {
         self.shell.counters.connectionsAccepted += 1
-        // Peers have room above what clients may take, so that a flood of clients does not part the cluster.
+        // Peers have capacity beyond the client limit, so that a flood of clients cannot partition the cluster.
         if self.shell.connections.count > self.shell.limits.connectionsMax + self.shell.limits.peerConnectionsMax {
             self.refuseConnection()
         }
@@ -152,16 +152,16 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A reset or a broken pipe: the other side is gone, which is no news worth a line.
+        // A reset or a broken pipe means that the remote end is gone, which is not worth logging.
         context.close(promise: nil)
     }
 
     // MARK: - Frames
 
-    /// Takes in the frames that are there, with `bytes` that just arrived.
+    /// Appends `bytes` to the decoder and processes all complete frames.
     ///
-    /// The decoder is taken out meanwhile: changed in place over a call, the property would be checked at every access. When the
-    /// connection is being closed, what is left in it is of no interest.
+    /// The decoder is moved out of its property meanwhile, to avoid an exclusivity check at every access. If the
+    /// connection is closing, its remaining input is discarded.
     private func readFrames(after bytes: ByteBuffer? = nil) {
         var decoder = FrameDecoder()
         swap(&decoder, &self.decoder)
@@ -185,7 +185,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         }
     }
 
-    /// Counts a long frame while it arrives, and ends the connection where there is no room for it.
+    /// Charges an incomplete long frame to the memory budget, and closes the connection if the frame does not fit.
     private func chargeUnfinished(_ pending: Int) {
         let bytes = max(0, pending - ConnectionOutput.lookBytes)
         guard bytes != self.unfinishedBytes else { return }
@@ -197,7 +197,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.unfinishedBytes = bytes
     }
 
-    /// Lets other frames in once the first one was accepted.
+    /// Allows other kinds of frame once the handshake has been accepted.
     private func noteHandshake(_ decoder: inout FrameDecoder) {
         switch self.phase {
         case .handshake, .region, .closed: break
@@ -273,12 +273,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         }
         for write in commit.writes { self.shell.redis.traffic.note(write.name, isWrite: true) }
         self.shell.redis.executor.commit(commit) { response in
-            // A connection that has closed has given back the bytes of its requests.
+            // A closed connection has already released the memory of its requests.
             if case .client = self.phase { self.reply(response, to: request) }
         }
     }
 
-    // MARK: - Who asks
+    // MARK: - Access control
 
     private func deliverIfAllowed(_ address: ReplyAddress, _ request: ClientRequest, timeout: TimeSpan) {
         self.shell.admit(request, from: self.access, self.origin, timeout: timeout) { failure in
@@ -289,13 +289,13 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
                 }
                 return self.shell.take(request, for: address, timeout: timeout)
             }
-            // A connection that has closed has given back the bytes of its requests.
+            // A closed connection has already released the memory of its requests.
             guard case .client(let format) = self.phase else { return }
             self.reply(ClientResponse.failed(failure).downgraded(to: format), to: address.request)
         }
     }
 
-    /// A backup is thousands of requests, and has one line a minute.
+    /// Writes at most one audit line per minute, because a backup consists of thousands of requests.
     private func noteBackup() {
         let now = self.shell.now.instant
         guard self.backupNotedAt.map({ now.since($0) >= .seconds(60) }) ?? true else { return }
@@ -328,10 +328,10 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         }
     }
 
-    /// Users have changed; false when this one is let in no more.
+    /// Reloads the user's permissions after a change. Returns false if the user may no longer connect.
     func refreshAccess() -> Bool { self.access.refresh(self.shell.accessSnapshot) }
 
-    /// Asks as the one whom its certificate names now, unless a user has logged in.
+    /// Updates the identity that the client's certificate grants, unless a user has logged in.
     func refreshCertificate() {
         guard self.access.requester.user == nil, let requester = self.shell.tls?.requester(self.security) else {
             return
@@ -339,7 +339,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.access.become(requester, self.shell.accessSnapshot)
     }
 
-    /// An answer without what the client may not see, or could not read.
+    /// Removes the keys that the client may not see from a response, or converts the response to the client's format.
     private func shown(_ response: ClientResponse, for entry: InFlight) -> ClientResponse {
         if entry.isFeed { return self.shell.delivered(feed: response, to: self.access, self.origin) }
         if let bucket = entry.listed, case .listed(var page) = response {
@@ -455,7 +455,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.refuse(reason)
     }
 
-    /// Ends the connection if it has not introduced itself.
+    /// Closes the connection unless it has completed its handshake.
     func handshakeTimedOut() {
         guard case .handshake = self.phase, !self.isClosing else { return }
         self.refuseHandshake("no handshake received within \(self.shell.limits.handshakeTimeout.wholeMilliseconds) ms")
@@ -463,11 +463,11 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     // MARK: - End
 
-    /// Says why, in the form that fits the phase, and closes once that is written.
+    /// Sends `reason` in the form that suits the phase, and closes the connection once it is written.
     private func refuse(_ reason: String) {
         switch self.phase {
         case .handshake: self.append(.helloReply(.refused(reason: reason)))
-        // No request can be named, so the tag is one that no client uses.
+        // The error belongs to no request, so it has a tag that no client uses.
         case .client: self.append(.response(tag: .max, .failed(.badRequest(reason))))
         case .peer, .region, .closed: break
         }
@@ -476,13 +476,13 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.announceOutput()
     }
 
-    /// Tells a client that what is not answered by now never will be, and was not taken: it can ask another node.
+    /// Tells a client that its unanswered requests were not accepted, so that it can retry them on another node.
     func sayGoodbye() {
         guard case .client = self.phase, self.inFlightCount == 0, !self.isClosing else { return }
         self.append(.response(tag: WireLimits.goodbyeTag, .failed(.notMember)))
     }
 
-    /// Closes after what is already to be written.
+    /// Closes the connection after writing the buffered output.
     func close() {
         self.isClosing = true
         self.flush()

@@ -8,21 +8,22 @@ import GyreTracing
 package import NIOCore
 import Synchronization
 
-/// What a local client holds at most; one more request is answered with `overloaded`.
+/// The limits of a local client. A request beyond them is answered with `overloaded`.
 package struct LocalClientLimits: Sendable {
-    /// Requests that are not answered yet.
+    /// The maximum number of unanswered requests.
     package var requestsInFlightMax = 4_096
-    /// Values of the puts among them, in bytes.
+    /// The maximum total size of the values in unanswered puts.
     package var requestBytesMax = 64 << 20
 
-    /// The defaults.
     package init() {}
 }
 
-/// Where code of this process hands requests to the node, as a client on a connection would.
+/// Lets code in this process send requests to the node, like a client on a connection.
 ///
-/// Sendable: every call hops to the node's loop, and the future belongs to that loop. A request is answered exactly once: by the node,
-/// with `overloaded` when the local client is full, or with `timeout` when the node ended before it answered. The future never fails.
+/// Each request is answered exactly once: by the node, with `overloaded` if this client is at its limits, or with
+/// `timeout` if the node stopped first. The future never fails.
+///
+/// Sendable: every call hops to the node's loop, and the future belongs to that loop.
 package final class LocalClient: Sendable {
     /// The node's loop, on which the futures are fulfilled.
     package let loop: any EventLoop
@@ -37,8 +38,8 @@ package final class LocalClient: Sendable {
         self.caller = NIOLoopBound(caller, eventLoop: caller.loop)
     }
 
-    /// Asks the node; `timeout` is what is left of the deadline, and the node bounds it. What follows from the request belongs to
-    /// `trace`, if there is one.
+    /// Sends a request to the node. `timeout` is the time left until the deadline, and the node may shorten it. If
+    /// `trace` is given, the resulting work belongs to that trace.
     package func submit(
         _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext? = nil
     ) -> EventLoopFuture<ClientResponse> {
@@ -62,7 +63,7 @@ package final class LocalClient: Sendable {
         return promise.futureResult
     }
 
-    /// Whether contexts may have the form that clients of Riak decode: all nodes that may get them back read it.
+    /// Whether causal contexts may use the encoding that Riak clients decode. This requires that all nodes accept it.
     package var givesRiakContexts: Bool { self.board.givesRiakContexts.load(ordering: .relaxed) }
 
     /// The cluster's time, by which keys and fields expire. It is at least as recent as the node's last reply to this client.
@@ -74,26 +75,28 @@ package final class LocalClient: Sendable {
         return self.loop.submit { caller.value.allNodesSync }
     }
 
-    /// Lets go of an object that a get holds under the name `id` (`GetRequest.hold`).
+    /// Releases the lock that a get acquired under `id` (`GetRequest.lock`).
     package func release(_ id: RequestID) {
         let caller = self.caller
         self.loop.execute { caller.value.release(id) }
     }
 
-    /// Lets the node tell operators whom this local client asks for. `clients` is called on the node's loop.
+    /// Registers the connections that this local client serves, so that operators can list them. `clients` is called on
+    /// the node's loop.
     package func show(clients: @escaping @Sendable () -> [ClientConnection]) {
         let caller = self.caller
         self.loop.execute { caller.value.clients = clients }
     }
 
-    /// Names one put or delete; never the same twice, also across processes (a random number and a count).
+    /// Returns a unique ID for a put or delete. It combines a random number and a counter, so it is also unique across
+    /// processes.
     package func makeRequestID() -> RequestID {
         let sequence = self.sequence.wrappingAdd(1, ordering: .relaxed).newValue
         return RequestID(client: self.client, sequence: sequence)
     }
 }
 
-/// The loop's side of a `LocalClient`. Confined to the shell's loop.
+/// The part of a `LocalClient` that is confined to the shell's loop.
 final class LocalCaller {
     private struct InFlight {
         let promise: EventLoopPromise<ClientResponse>
@@ -103,7 +106,7 @@ final class LocalCaller {
         let span: FileSpan?
     }
 
-    /// The number that answers carry.
+    /// The ID in the `ConnectionTable`, by which responses are routed to this caller.
     let id: UInt64
     private let shell: NodeShell
     private let limits: LocalClientLimits
@@ -111,7 +114,7 @@ final class LocalCaller {
     private var inFlightCount = 0
     private var requestBytes = 0
     private var isClosed = false
-    /// The connections of those whom it asks for.
+    /// Lists the connections that this caller serves.
     var clients: () -> [ClientConnection] = { [] }
 
     init(id: UInt64, shell: NodeShell, limits: LocalClientLimits) {
@@ -120,13 +123,12 @@ final class LocalCaller {
         self.limits = limits
     }
 
-    /// The shell's loop.
     var loop: any EventLoop { self.shell.loop }
-    /// What the shell shows to others.
+    /// The state that the shell publishes to code outside its loop.
     var board: StatsSnapshot { self.shell.board }
     var allNodesSync: Bool { self.shell.redis.allNodesSync }
 
-    /// Hands `request` to the node; the promise is kept once, on this loop.
+    /// Sends `request` to the node. The promise is fulfilled once, on this loop.
     func submit(
         _ request: ClientRequest, timeout: TimeSpan, _ trace: TraceContext?, _ promise: EventLoopPromise<ClientResponse>
     ) {
@@ -171,13 +173,13 @@ final class LocalCaller {
         }
     }
 
-    /// Lets go of what a get holds.
+    /// Releases the lock that a get acquired.
     func release(_ id: RequestID) {
         self.shell.readClock()
         self.shell.deliver(.release(id))
     }
 
-    /// Keeps the promise of one request.
+    /// Fulfills the promise of one request.
     func reply(_ response: ClientResponse, to request: UInt64) {
         guard let entry = self.inFlight.take(request) else { return }
         let response = self.shell.bounded(response)
@@ -195,7 +197,7 @@ final class LocalCaller {
         }
     }
 
-    /// Answers everybody who still waits: nobody else will.
+    /// Fails all pending requests with a timeout, because the node will not answer them.
     func close() {
         guard !self.isClosed else { return }
         self.isClosed = true

@@ -3,8 +3,9 @@ import NIOCore
 
 /// Writes long frames in pieces, between which the loop polls its other connections. Confined to the loop.
 ///
-/// One write would encrypt the whole frame at once, and would keep the loop for as long as the receiver keeps up. The loop
-/// polls only when no task is due, so all frames share one timer: with a timer each, one of them would always be due.
+/// A single write would encrypt the whole frame at once, and would block the loop for as long as the receiver keeps up.
+/// The loop polls only when no task is due, so all frames share one timer. With one timer per frame, a task would
+/// always be due.
 final class PieceWriter {
     private struct Job {
         var rest: FrameParts
@@ -17,7 +18,7 @@ final class PieceWriter {
     private static let pause = TimeAmount.microseconds(50)
 
     private let loop: any EventLoop
-    /// The frames whose last piece has left, in turn. A connection has at most one.
+    /// The frames whose previous piece has been sent, in round-robin order. A connection has at most one.
     private var ready = CircularBuffer<Job>()
     private var isScheduled = false
 

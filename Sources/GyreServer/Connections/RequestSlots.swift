@@ -1,11 +1,11 @@
-/// The requests of one listener that are not answered yet, each with a number that is used again afterwards. A value inside the listener.
+/// The unanswered requests of one caller. Each has a number, which is reused after the request is answered.
 struct RequestSlots<Entry> {
     private var entries: [Entry?] = []
     private var free: [Int] = []
-    /// The numbers below this were ended by `takeAll`. The node may still answer them.
+    /// Numbers below this were abandoned by `takeAll`. The node may still answer them.
     private var abandonedCount = 0
 
-    /// Keeps `entry` and returns its number.
+    /// Stores `entry` and returns its number.
     mutating func insert(_ entry: Entry) -> UInt64 {
         guard let slot = self.free.popLast() else {
             self.entries.append(entry)
@@ -15,7 +15,7 @@ struct RequestSlots<Entry> {
         return UInt64(slot)
     }
 
-    /// Ends the request with that number; nil when there is none.
+    /// Removes and returns the request with this number, or nil if there is none.
     mutating func take(_ number: UInt64) -> Entry? {
         guard let slot = Int(exactly: number), slot < self.entries.count, let entry = self.entries[slot] else {
             assert(number < self.abandonedCount, "answer to request \(number), which is not in flight")
@@ -26,7 +26,7 @@ struct RequestSlots<Entry> {
         return entry
     }
 
-    /// Ends all requests and returns them. Their numbers are not used again, so a late answer reaches nobody.
+    /// Removes and returns all requests. Their numbers are never reused, so a late response is ignored.
     mutating func takeAll() -> [Entry] {
         let taken = self.entries.compactMap(\.self)
         self.entries = self.entries.map { _ in nil }

@@ -1,20 +1,21 @@
 import GyreBase
 import NIOCore
 
-/// Notices that the other side of a connection does not do its part any more: takes no answers, or does not end its command.
+/// Detects a stalled remote end, such as a client that reads no replies or does not finish its command.
 ///
-/// It looks only while there is something to wait for, so whoever goes on pays nothing, and it counts its own looks instead of
-/// reading a clock, so that a loop that was held up judges nobody. Confined to the loop of its connection.
+/// It polls only while the connection is waiting, so active connections pay nothing. It counts polls instead of reading
+/// a clock, so a delay of the event loop is not blamed on the client. Confined to the loop of its connection.
 final class StallWatch {
-    /// Looks without progress after which the other side counts as gone.
+    /// The number of polls without progress after which the remote end counts as stalled.
     private static let looksMax = 4
 
-    /// Whether it looks at the moment.
+    /// Whether polling is in progress.
     private(set) var isLooking = false
     private var last: Int?
     private var looksInVain = 0
 
-    /// Looks until `progress` says nil, which means that nothing is waited for. Calls `onStall` when it says the same for about `span`.
+    /// Polls `progress` until it returns nil, which means that the wait is over. Calls `onStall` if it returns the same
+    /// value for about `span`.
     func begin(
         on loop: any EventLoop, span: TimeSpan, progress: @escaping () -> Int?, onStall: @escaping () -> Void
     ) {
@@ -47,6 +48,6 @@ final class StallWatch {
 }
 
 extension ChannelHandlerContext {
-    /// Bytes that were written and that the socket did not take yet.
+    /// The bytes that were written to the channel and that the socket has not accepted yet.
     var pendingBytes: Int { (try? self.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
 }

@@ -4,55 +4,61 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// What a node that comes back asks the cluster before it serves: whether it may still be who its disk says it is.
+/// Asks the cluster, before a restarted node serves, whether the node may keep the identity on its disk.
 ///
-/// It asks those it knows as any client would. When nobody answers it starts: a cluster that was down as a whole has to come up.
+/// It queries the known nodes as an ordinary client. If none responds, the node starts anyway, so that a cluster can
+/// recover from a complete outage.
 struct IdentityCheck {
-    /// The most nodes asked, all at once. Many, because those that are down cannot answer, and one answer is enough.
+    /// The maximum number of nodes that are queried, all concurrently. It is high because many may be down, and one
+    /// response is enough.
     private static let askedMax = 64
-    /// How often others are asked, every half second, whether they still hold a node for alive whose disk is behind.
+    /// How many times a node with a stale disk asks, at intervals of 500 ms, whether others still consider its identity
+    /// alive.
     private static let looksMax = 30
 
     /// The identity on the disk.
     let node: NodeID
-    /// What people call it.
+    /// The node's name.
     let name: String
-    /// The cluster it belongs to.
+    /// The name of the node's cluster.
     let cluster: String
     /// The ID of that cluster, if the data directory records one.
     let clusterID: ClusterID?
-    /// Where it is going to be.
+    /// The address that the node will advertise.
     let address: PeerAddress
-    /// How far its disk has come.
+    /// The end of the sequence numbers that are reserved on the disk. It shows how recent the disk is.
     let leased: UInt64
     /// The data directory.
     let directory: String
-    /// When its disk says that it last took part; nil when it says nothing.
+    /// When the node last took part in the cluster, if the disk records that.
     let presence: Presence?
-    /// How long it may have been away from a cluster that went on; nil for any time.
+    /// The longest allowed absence from a running cluster, or nil for no limit.
     let awayMax: TimeSpan?
-    /// The certificate of this node; nil where nothing is encrypted.
+    /// This node's certificate, or nil if TLS is off.
     let tls: ServerTLS?
-    /// N and Q of this start, where the directory has data but no note of them, and is about to take these for good.
+    /// The N and Q of this start, if the directory has data but no record of them and is about to adopt them
+    /// permanently.
     let firstNumbers: RingNumbers?
 
-    /// Whether the node may have been away for too long, so that somebody has to be asked.
+    /// Whether the node may have been away for too long, so that another node must confirm its return.
     func isInDoubt(at now: WallTime) -> Bool {
         guard let presence = self.presence, let most = self.awayMax else { return false }
         return presence.absence(from: presence.last, at: now) > most
     }
 
-    /// What those say who were asked.
+    /// The result of the check.
     enum Answer {
-        /// Nobody of its cluster answered.
+        /// No node of the cluster responded.
         case none
-        /// The node may go on as who it was.
+        /// The node may keep its identity.
         case isKnown
-        /// They remember more of its disk than it holds, and nobody else runs under its identity: the disk was put back from a copy.
+        /// The disk was restored from a copy: other nodes remember a later state of it, and no other process uses this
+        /// identity.
         case diskIsBehind
     }
 
-    /// Refuses, with what can be done, a node that was removed, that is running already, or that was away for too long.
+    /// Runs the check. Throws an error with a remedy if the node was removed, is already running, or was away for too
+    /// long.
     func run(
         asking addresses: [PeerAddress], at now: WallTime, on loop: any EventLoop
     ) async throws(ServerError) -> Answer {
@@ -73,7 +79,7 @@ struct IdentityCheck {
             if record.address != self.address, !asked.contains(record.address) { elsewhere.append(record.address) }
         }
         try self.checkNumbers(reports.map(\.1))
-        // It has moved, unless somebody is at the old place under this very identity.
+        // The node's address has changed, unless a process with the same identity still runs at the old address.
         for (address, report) in await self.ask(Array(Set(elsewhere)).sorted(), on: loop) where report.me == self.node {
             throw self.twin(at: address)
         }
@@ -82,7 +88,8 @@ struct IdentityCheck {
         return .diskIsBehind
     }
 
-    /// Refuses numbers that none of those has who answer: the node could neither take part with them, nor be started with others.
+    /// Throws if no responding node uses this N and Q. Once they were recorded, the node could neither join with them
+    /// nor be restarted with others.
     private func checkNumbers(_ reports: [StatusReport]) throws(ServerError) {
         let theirs = reports.filter { $0.cluster == self.cluster }
             .map { RingNumbers(replicas: UInt64($0.replicas), partitions: UInt64($0.partitionCount)) }
@@ -93,7 +100,8 @@ struct IdentityCheck {
         )
     }
 
-    /// Refuses a copy of a node that runs, before it takes that node's place. Others may need a while to see that one is dead.
+    /// Throws if this is a copy of a running node, before it can replace that node. It retries, because other nodes
+    /// need time to detect that the original is dead.
     private func checkIsAlone(asking addresses: [PeerAddress], on loop: any EventLoop) async throws(ServerError) {
         for (address, report) in await self.ask([self.address], on: loop) where report.me == self.node {
             throw self.twin(at: address)
@@ -109,8 +117,8 @@ struct IdentityCheck {
         if let living { throw self.twin(at: living) }
     }
 
-    /// Refuses a node that started while nobody answered and was away for too long, as those say that it has met since. False if
-    /// still nobody answered.
+    /// Repeats the absence check for a node that started while no other node responded. Throws if it was away for too
+    /// long. Returns false if there is still no response.
     func runLate(
         asking addresses: [PeerAddress], at now: WallTime, on loop: any EventLoop
     ) async throws(ServerError) -> Bool {
@@ -139,7 +147,7 @@ struct IdentityCheck {
             """)
     }
 
-    /// A length of time in the largest unit of which there are two.
+    /// Formats a duration in the largest unit in which it is at least 2.
     private static func text(_ time: TimeSpan) -> String {
         let milliseconds = time.wholeMilliseconds
         for (unit, size) in [("d", Int64(86_400_000)), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)]

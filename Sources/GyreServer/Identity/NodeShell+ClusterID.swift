@@ -42,7 +42,7 @@ extension NodeShell {
         guard let mismatch = self.node.mismatch(with: welcome) else { return true }
         self.foreignNodes.insert(welcome.node)
         let isRepeated = self.dialFaults[address]?.reason == mismatch.description
-        // A member is not running just because a stranger answers at its address.
+        // If a foreign node answers at a member's address, that member counts as absent.
         let isReplaced =
             self.member(welcome.node) == nil && self.members.contains { $0.address == address && $0.state != .removed }
         // Every new node is without an ID for a moment, so a seed in that state counts as one that has not started.
@@ -75,7 +75,8 @@ extension NodeShell {
         self.connectionsBeforeID = Set(self.peerClaims.keys)
     }
 
-    /// Makes a peer without an ID dial again. It reads the ID only in a welcome, and this node sends it nothing else until then.
+    /// Makes a peer without a cluster ID reconnect. A peer learns the ID only from a welcome, and this node sends it
+    /// nothing else until then.
     private func closeConnectionsBeforeID(of node: NodeID) {
         for connection in self.connectionsBeforeID where self.peerClaims[connection]?.node == node {
             self.connections[connection]?.close()

@@ -5,28 +5,29 @@ import GyreStorage
 import Logging
 import NIOCore
 
-/// What a running node writes in its data directory beside the store.
+/// The metadata that a running node writes to its data directory, outside the store.
 struct DirectoryNotes {
-    /// Has the next start set the store aside.
+    /// Marks the store, so that the next start moves it aside.
     let storeWasPutBack: () throws -> Void
-    /// Says whose place the node has; nil for its own.
+    /// Records the node that this node replaces, or nil if it replaces none.
     let place: (NodeID?) throws -> Void
-    /// Says what a program must read to open the directory.
+    /// Records the format that a program must support to open the directory.
     let format: (FormatVersion) throws -> Void
     /// Records the cluster ID.
     let clusterID: (ClusterID?) throws -> Void
-    /// Says what keys are placed by, and the N that was said last.
+    /// Records N and Q. `replicas` is the N that was recorded last.
     let numbers: (RingNumbers) throws -> Void
     var replicas: Int
     var upgrades: FormatUpgrades
 }
 
 extension NodeShell {
-    /// Notes on disk that the node takes part; if that is in doubt, asks those it has met since it started.
+    /// Records on disk that the node is taking part in the cluster. If its return is still unconfirmed, asks its
+    /// current peers.
     func continuePresence() {
         guard self.isServing, self.stop == nil else { return }
         if let document = self.presence.due(at: self.now, every: self.limits.presenceInterval) {
-            // The node waits for no answer to this one either.
+            // The node expects no reply to this write, so the tag is not one of its own.
             self.store(.keep(StorageTag(rawValue: .max), document: .presence, document))
         }
         guard let check = self.presence.question(), !self.links.isEmpty else { return }
@@ -47,7 +48,7 @@ extension NodeShell {
         }
     }
 
-    /// The disk was put back from a copy, and nobody could say so when the node started. It must not go on with it.
+    /// Stops the node, because its disk was restored from a copy. No peer was available to detect that at startup.
     func onDiskIsBehind() {
         var reason =
             "this node's disk was restored from an older copy. Restart the node. It then moves the old store aside, "
@@ -61,7 +62,8 @@ extension NodeShell {
         self.finish(.failure(ServerError.refused(reason)))
     }
 
-    /// Keeps whose place this node has before anybody else hears of it. Blocks for one small file, once in the life of a disk.
+    /// Records which node this node replaces, before any other node learns of it. This blocks to write one small file,
+    /// once in the lifetime of a disk.
     func notePlace(of old: NodeID?) {
         do { try self.notes?.place(old) } catch { return self.end("\(error)") }
         if let old {
@@ -72,8 +74,8 @@ extension NodeShell {
         }
     }
 
-    /// Keeps programs that do not read `format` from opening the directory, before anything of that form is in it. Blocks for one small
-    /// file, once for each version.
+    /// Records `format` before any data in that format is written, so that older versions refuse to open the directory.
+    /// This blocks to write one small file, once per format.
     func keepFormat(_ format: FormatVersion) {
         do { try self.notes?.format(format) } catch { return self.end("\(error)") }
         let supported = self.members.filter { $0.state != .removed }.map(\.format).min() ?? format
@@ -84,7 +86,8 @@ extension NodeShell {
             metadata: ["format": "\(target)"])
     }
 
-    /// A living node keeps its name and its place, whoever starts under that name later; both say so.
+    /// Warns if a running member has this node's name. The running node keeps its name and ring position, and both
+    /// nodes log the warning.
     func warnOfNamesake(_ record: MemberRecord?, of name: String) {
         guard let record, record.name == name, record.state != .removed, record.liveness == .alive else { return }
         self.log.warning(
@@ -92,7 +95,7 @@ extension NodeShell {
             metadata: ["node": "\(record.node)", "address": "\(record.address)"])
     }
 
-    /// A node can meet itself under another name of its address, which is no reason to alarm anybody.
+    /// Logs a duplicate identity. It is harmless if the node has only reached itself under another form of its address.
     func onDuplicateIdentity(_ address: PeerAddress) {
         if self.linksByAddress[address]?.isLoop == true || address == self.identity.address {
             self.log.info("a seed address refers to this node itself", metadata: ["address": "\(address)"])
@@ -101,7 +104,7 @@ extension NodeShell {
         self.notice("another process may be using this node's identity", ["address": "\(address)"], level: .error)
     }
 
-    /// The disk failed: nothing is acknowledged any more, since it answers no more, and the process must end.
+    /// Stops the node after a disk failure. The store sends no more replies, so nothing further is acknowledged.
     func onStorageFailure(_ failure: StorageFailure) {
         self.log.critical("storage failed", metadata: ["reason": "\(failure)", "advice": "\(failure.advice)"])
         self.finish(.failure(ServerError.storage("storage failed: \(failure); \(failure.advice)")))

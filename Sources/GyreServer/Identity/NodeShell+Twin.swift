@@ -3,15 +3,15 @@ import GyreMembership
 import GyreMessages
 import Logging
 
-/// Another process that uses this node's identity.
+/// Handles a twin, which is another process that uses this node's identity.
 extension NodeShell {
-    /// What another process under this identity is told.
+    /// The handshake refusal that this node sends to a twin.
     var asTwin: TwinRefusal {
         TwinRefusal(startedAt: self.startedAt, address: self.identity.address, process: self.processNumber)
     }
 
-    /// Another process uses this identity and says that it is at `address`: it is asked when it started, once a second
-    /// at most, whatever strangers may claim.
+    /// Dials a twin that claims to be at `address`, to learn when it started. The claim is untrusted, so this dials at
+    /// most once a second.
     func noteTwin(at address: PeerAddress) {
         self.twinAt = self.now.instant
         self.notice("another process is using this node's identity", ["address": "\(address)"], level: .error)
@@ -20,8 +20,9 @@ extension NodeShell {
         self.dial(address)
     }
 
-    /// A process under this identity has answered: the one that started later ends, since a dot is issued once.
-    /// True if it is this very process, which did not know its own dial again: a proxy or address translation is between.
+    /// Handles the refusal from a twin. The process that started later exits, because each dot must be issued only
+    /// once. Returns true if the twin is this very process, which did not recognize its own dial because of a proxy or
+    /// NAT.
     func onTwin(_ twin: TwinRefusal) -> Bool {
         if twin.process == self.processNumber {
             self.twinAt = nil

@@ -2,40 +2,41 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// When a node last took part in its cluster, kept on its disk about once a minute: what shows, when it comes back, how long the
-/// cluster has gone on without it.
+/// The time at which a node last took part in its cluster, which it writes to disk about once a minute. After a
+/// restart, this shows how long the cluster has run without the node.
 ///
-/// A cluster that was down as a whole has not gone on, so the others' figures count as much as the own: each tells since when it
-/// has been there. Times are by wall clocks, which need to agree as well as the limit is long.
+/// An outage of the whole cluster does not count as an absence, so each node also reports since when it has been
+/// running. The times come from wall clocks, whose differences need only be small compared with the limit on absence.
 struct Presence: Equatable, Sendable {
-    /// The last moment noted.
+    /// The latest recorded time.
     private(set) var last: WallTime
-    /// Since when there was no long pause between two lives; not after `last`.
+    /// The start of the period without a long pause between incarnations. It is never later than `last`.
     private(set) var since: WallTime
 
-    /// Noted for the first time.
+    /// Creates the first record of a node.
     init(first: WallTime) {
         self.last = first
         self.since = first
     }
 
-    /// Notes one more moment of a life; a clock that was set back changes nothing.
+    /// Advances `last` to `now`. A clock that was set back changes nothing.
     mutating func note(_ now: WallTime) { self.last = max(self.last, now) }
 
-    /// Begins another life: as if there had been no end, unless the pause was longer than `pauseMax`.
+    /// Begins a new incarnation. The period continues unless the pause was longer than `pauseMax`.
     mutating func resume(at now: WallTime, pauseMax: TimeSpan) {
         if self.absence(from: self.last, at: now) > pauseMax { self.since = now }
         self.note(now)
     }
 
-    /// How long, at `now`, a cluster has gone on without this node, of which one member has been there since a moment.
+    /// How long the cluster has run without this node, given that another member has been present since the time
+    /// `member`.
     func absence(from member: WallTime, at now: WallTime) -> TimeSpan {
         let from = max(self.last, member)
         guard now > from else { return .zero }
         return .milliseconds(Int64(clamping: now.milliseconds - from.milliseconds))
     }
 
-    // MARK: - Kept and told
+    // MARK: - Encoding
 
     /// 16 bytes: `last`, then `since`, in milliseconds since the epoch, big-endian.
     var document: ByteBuffer {
@@ -45,7 +46,7 @@ struct Presence: Equatable, Sendable {
         return buffer
     }
 
-    /// Reads what `document` wrote; nil for anything else, which costs the check and no more.
+    /// Decodes `document`. Returns nil if it is invalid, which only disables the absence check.
     init?(document: ByteBuffer) {
         var rest = document
         guard let last = rest.readInteger(as: UInt64.self), let since = rest.readInteger(as: UInt64.self),
@@ -55,11 +56,11 @@ struct Presence: Equatable, Sendable {
         self.since = WallTime(milliseconds: since)
     }
 
-    /// The counter of a status report that tells `since` in milliseconds since the epoch, or 0 while the node does not know itself
-    /// whether it may take part.
+    /// The name of the status counter that reports `since` in milliseconds since the epoch. Its value is 0 while the
+    /// node's own return is unconfirmed.
     static let counterName = "present_since_milliseconds"
 
-    /// Since when the node that gave `report` has been there; nil if it does not say.
+    /// Since when the sender of `report` has been present, or nil if the report does not say.
     static func since(in report: StatusReport) -> WallTime? {
         guard let counter = report.counters.first(where: { $0.name == Self.counterName }), counter.value > 0 else {
             return nil

@@ -1,12 +1,13 @@
 import GyreBase
 import NIOCore
 
-/// Knows whether this life of the node takes part in its cluster, and when to note it on disk.
+/// Tracks whether this incarnation may take part in the cluster, and when to record its presence on disk.
 ///
-/// A node that may have been away for too long, and started because nobody could be asked, notes nothing until somebody was:
-/// otherwise its next start would find a fresh note and let it in unasked.
+/// A node that may have been away for too long still starts if no peer responds. It then records nothing until a peer
+/// confirms its return. Otherwise its next start would find a recent record and skip the check.
 struct PresenceState {
-    /// The longest pause between two lives that is none for the others, unless half of what is allowed is less.
+    /// The longest pause between incarnations that still counts as continuous presence. Half of `awayMax` applies if
+    /// that is shorter.
     private static let pauseMost = TimeSpan.seconds(3_600)
 
     private let check: IdentityCheck
@@ -14,20 +15,20 @@ struct PresenceState {
     private var notedAt: Instant?
     /// Whether the node may take part.
     var isConfirmed: Bool
-    /// Whether somebody is being asked at the moment.
+    /// Whether a query to the peers is in flight.
     var isAsking = false
 
-    /// Goes on from what the disk says.
+    /// Continues from the presence that is recorded on disk.
     init(_ check: IdentityCheck, isConfirmed: Bool) {
         self.check = check
         self.presence = check.presence
         self.isConfirmed = isConfirmed
     }
 
-    /// Since when the node takes part; nil while that is in doubt.
+    /// Since when the node has been present, or nil while its return is unconfirmed.
     func since(at now: WallTime) -> WallTime? { self.isConfirmed ? self.noted(now).since : nil }
 
-    /// What to keep now; nil when nothing is due.
+    /// The document to write now, or nil if no write is due.
     mutating func due(at now: Now, every interval: TimeSpan) -> ByteBuffer? {
         guard self.isConfirmed else { return nil }
         if let last = self.notedAt, now.instant.since(last) < interval { return nil }
@@ -48,6 +49,6 @@ struct PresenceState {
         return presence
     }
 
-    /// What to ask others; nil when there is no need, or an answer is under way.
+    /// The check to run against the peers, or nil if none is needed or one is in flight.
     func question() -> IdentityCheck? { self.isConfirmed || self.isAsking ? nil : self.check }
 }

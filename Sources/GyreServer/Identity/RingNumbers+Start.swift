@@ -9,7 +9,7 @@ import Logging
 import NIOCore
 
 extension ServerOptions {
-    /// Takes N, R and W as somebody has said them; nil for the default.
+    /// Sets N, R and W as the operator specified them. Nil selects the default.
     package mutating func set(replicas: Int?, reads: Int?, writes: Int?) {
         (self.areReplicasGiven, self.areReadsGiven, self.areWritesGiven) = (
             replicas != nil, reads != nil, writes != nil
@@ -19,7 +19,7 @@ extension ServerOptions {
         self.writes = writes ?? min(self.writes, max(1, self.replicas))
     }
 
-    /// Which of the three somebody has said.
+    /// Which of N, R and W the operator specified.
     var given: Quorum.Given {
         let all: [(Bool, Quorum.Given)] = [
             (self.areReplicasGiven, .replicas), (self.areReadsGiven, .reads), (self.areWritesGiven, .writes),
@@ -27,7 +27,7 @@ extension ServerOptions {
         return Quorum.Given(all.filter(\.0).map(\.1))
     }
 
-    /// Takes the N of a cluster in the place of the default, unless R or W were said that it cannot give.
+    /// Replaces the default N with the cluster's, unless the operator specified an R or W that exceeds it.
     fileprivate mutating func adopt(replicas found: UInt64) {
         guard let replicas = Int(exactly: found), RingOptions.replicasRange.contains(replicas),
             !self.areReadsGiven || self.reads <= replicas, !self.areWritesGiven || self.writes <= replicas
@@ -36,18 +36,20 @@ extension ServerOptions {
     }
 }
 
-/// N and Q decide where every key is looked for. Under other numbers nodes miss keys that are there, and delete replicas as surplus.
+/// N and Q determine where every key is stored. With the wrong numbers, a node would miss existing keys and delete
+/// replicas as surplus.
 extension RingNumbers {
-    /// Those that a start goes by: N is that of the ring, once that has one.
+    /// The numbers for this start. If the stored ring specifies N, it overrides the option.
     init(_ options: ServerOptions, _ directory: DataDirectory) {
         self.init(
             replicas: UInt64(directory.ring?.replicas ?? options.replicas), partitions: UInt64(options.partitionCount))
     }
 
-    /// Both, as they are typed.
+    /// Both numbers as command-line flags.
     var flags: String { "--replicas \(self.replicas) --partitions \(self.partitions)" }
 
-    /// Where nobody has said N, a member takes the one that it has noted, and a new node that of a cluster which its seeds have formed.
+    /// Chooses N if the operator did not specify it. A member uses its recorded N, and a new node uses the N of the
+    /// cluster that its seeds have formed.
     static func adopt(
         into options: inout ServerOptions, _ directory: DataDirectory, _ tls: ServerTLS?, on loop: any EventLoop
     ) async {
@@ -65,12 +67,13 @@ extension RingNumbers {
         }
     }
 
-    /// Refuses a start with other numbers than those noted, except for a larger N in a cluster of one node, which has every key under any N.
+    /// Throws if the numbers differ from the recorded ones. A single-node cluster may increase N, because it stores
+    /// every key under any N.
     static func check(_ options: ServerOptions, against directory: DataDirectory) throws(ServerError) {
         let wanted = RingNumbers(options, directory)
         guard directory.hasPlacement, let noted = directory.identity.numbers, noted != wanted else { return }
         let mayGrow = options.areReplicasGiven && wanted.replicas > noted.replicas && directory.isAlone
-        // The note may be behind the ring, after a crash.
+        // After a crash, the recorded N may be older than the ring's.
         if wanted.partitions == noted.partitions, mayGrow || directory.ring?.replicas != nil { return }
         throw .refused(
             "the data directory \(options.dataDirectory) holds data for \(noted.flags), "
@@ -85,17 +88,18 @@ extension RingNumbers {
 }
 
 extension DataDirectory {
-    /// Whether the node ever had a ring or a key. One that every seed has refused has neither, and may be started with better numbers.
+    /// Whether the node has ever had a ring or a key. A node that every seed refused has neither, so it may be
+    /// restarted with corrected numbers.
     var hasPlacement: Bool { self.engine.recovered.ring != nil || self.engine.recovered.holdsObjects }
 
-    /// The ring on the disk; nil where there is none that can be read.
+    /// The stored ring, or nil if it is missing or unreadable.
     var ring: RingState? {
         guard let document = self.engine.recovered.ring else { return nil }
         var reader = ByteReader(document)
         return try? RingState(decoding: &reader)
     }
 
-    /// Whether the disk shows that no other node is a member or an owner; what cannot be read shows nothing.
+    /// Whether the disk shows that no other node is a member or an owner. False if those records are unreadable.
     fileprivate var isAlone: Bool {
         let (me, recovered) = (self.identity.node, self.engine.recovered)
         if let document = recovered.members {
@@ -108,7 +112,8 @@ extension DataDirectory {
 }
 
 extension NodeShell {
-    /// Keeps the note of N beside the store true, for a start after the store was lost. Blocks for one small file when N has changed.
+    /// Updates the N in `identity.json`, which a start after the loss of the store needs. If N has changed, this blocks
+    /// to write one small file.
     func noteReplicas() {
         guard self.node.ringState.replicas != nil, let notes = self.notes else { return }
         let quorum = self.node.quorum

@@ -1,16 +1,15 @@
 import GyreBase
 import GyreMembership
 
-/// What every handshake of this node says and checks.
+/// The values that this node sends and checks in every handshake.
 struct ShellIdentity: Sendable {
-    /// This node.
     let node: NodeID
-    /// Where others reach it.
+    /// The node's advertised address.
     let address: PeerAddress
     /// The cluster's name.
     let cluster: String
-    /// Q.
+    /// The number of partitions, Q.
     let partitionCount: UInt32
-    /// What this program reads.
+    /// The latest format that this program supports.
     let format: FormatVersion
 }

@@ -6,31 +6,32 @@ import GyreWire
 import NIOCore
 import NIOPosix
 
-/// How a node that does not serve yet asks others for their status, as any client would.
+/// Queries the status of other nodes as an ordinary client, before this node has started to serve.
 struct StatusQuestion {
-    /// How long each may take to connect, and then to answer.
+    /// The timeout for connecting, and again for the response.
     private static let shortTimeout = TimeAmount.milliseconds(500)
-    /// How long those may take that connected and did not answer, when nobody else did: a busy cluster is one all the same.
+    /// The timeout for retrying slow nodes if no node responded. A busy cluster must not be mistaken for one that is
+    /// down.
     private static let longTimeout = TimeAmount.seconds(3)
 
-    /// Somebody took the connection and did not answer in time.
+    /// The node accepted the connection but did not respond in time.
     private struct Slow: Error {}
 
-    /// The cluster it belongs to.
+    /// The name of this node's cluster.
     let cluster: String
-    /// Its cluster ID. If it has one, nodes with another ID or none are not asked.
+    /// This node's cluster ID. If it is set, nodes with a different ID or none are not queried.
     let clusterID: ClusterID?
-    /// The certificate of this node; nil where nothing is encrypted.
+    /// This node's certificate, or nil if TLS is off.
     let tls: ServerTLS?
 
-    /// What those say who answer, in the order asked.
+    /// Returns the reports of the nodes that respond, in the order of `addresses`.
     func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, StatusReport)] {
         let (reports, slow) = await self.ask(addresses, timeout: Self.shortTimeout, on: loop)
         guard reports.isEmpty, !slow.isEmpty else { return reports }
         return await self.ask(slow, timeout: Self.longTimeout, on: loop).reports
     }
 
-    /// The same without waiting for those who are slow.
+    /// Like `ask`, but does not retry slow nodes.
     func askBriefly(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [StatusReport] {
         await self.ask(addresses, timeout: Self.shortTimeout, on: loop).reports.map(\.1)
     }
@@ -51,7 +52,8 @@ struct StatusQuestion {
         return (reports, slow)
     }
 
-    /// Asks with encryption if there is some; where it is only preferred, those that speak none are asked without.
+    /// Queries one node, using TLS if it is configured. In `prefer` mode, a node without TLS is queried again in
+    /// plaintext.
     private func report(
         of address: PeerAddress, timeout: TimeAmount, on loop: any EventLoop
     ) -> EventLoopFuture<StatusReport> {
@@ -88,7 +90,7 @@ struct StatusQuestion {
     }
 }
 
-/// Says hello as a client, asks for the status, and closes once it is there.
+/// Performs a client handshake, requests the status, and closes the connection after the response.
 private final class StatusAsker: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -11,7 +11,7 @@ import NIOCore
 ///
 /// Confined to the shell's loop.
 final class BackupMonitor {
-    /// The most writes that wait for the disk. One more is refused.
+    /// The maximum number of writes that wait for the disk. Further writes are refused.
     private static let writesMax = 16
     private static let exchangeInterval = TimeSpan.seconds(2)
     private static let exchangeTimeout = TimeSpan.seconds(1)
@@ -25,7 +25,7 @@ final class BackupMonitor {
     private var exchanges = 0
     private var gauges = BackupGauges()
     private let file: NoteFile
-    /// Clients must not wait for the syncs of the file.
+    /// Writes the file off the loop, so that clients do not wait for its fsync.
     private let queue = DispatchQueue(label: "gyre.backup-monitor")
 
     /// Reads the file. A damaged file does not stop the node, because the other nodes supply their records.
@@ -65,7 +65,7 @@ final class BackupMonitor {
         }
     }
 
-    /// Adds what another node knows. If the write fails, the next exchange repeats it.
+    /// Merges another node's ledger. If the write fails, the next exchange repeats it.
     func merge(_ other: BackupLedger, _ shell: NodeShell) {
         self.ledger.merge(other, at: shell.clusterTime.milliseconds)
         self.save(shell) { _ in }

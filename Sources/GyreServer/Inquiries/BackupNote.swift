@@ -6,23 +6,24 @@ import GyreMessages
 import Logging
 import NIOCore
 
-/// The last backup that the node was told of, which it keeps in `last-backup.json`. Confined to the shell's loop.
+/// The last backup that was reported to this node, which is stored in `last-backup.json`. Confined to the shell's loop.
 final class BackupNote {
-    /// So many wait for the disk at most; one more is refused.
+    /// The maximum number of writes that wait for the disk. Further writes are refused.
     private static let writesMax = 16
 
-    /// What is on the disk.
+    /// The backup that is recorded on disk.
     private(set) var last: NotedBackup?
-    /// When that came, if it was in this life of the node.
+    /// When the last backup was reported, if that happened in this incarnation.
     private(set) var cameAt: Instant?
-    /// The starts, results and leases, which have a file of their own that older programs ignore.
+    /// The starts, results and leases of backups. They have a separate file, which older versions ignore.
     let monitor: BackupMonitor
     private let file: NoteFile
-    /// Clients must not wait for the syncs of the file.
+    /// Writes the file off the loop, so that clients do not wait for its fsync.
     private let queue = DispatchQueue(label: "gyre.backup-note")
     private var writes = 0
 
-    /// Reads the file. One that is damaged is no reason not to serve: other nodes have theirs, and the next backup replaces it.
+    /// Reads the file. A damaged file does not stop the node, because other nodes have their own and the next backup
+    /// replaces it.
     init(in directory: DataDirectory, _ log: Logger) {
         self.monitor = BackupMonitor(in: directory, log)
         self.file = NoteFile("last-backup.json", in: directory)
@@ -37,7 +38,7 @@ final class BackupNote {
             metadata: ["file": "\(self.file.path)", "reason": "\(reason)"])
     }
 
-    /// Keeps a backup that has just ended; `then` is called once it is on the disk, or cannot be.
+    /// Records a backup that has just ended. `then` is called once the write has succeeded or failed.
     func keep(
         _ backup: BackupEnded, _ shell: NodeShell, then: @escaping (Result<BackupEnded.Answer, Failure>) -> Void
     ) {
@@ -61,7 +62,7 @@ final class BackupNote {
         }
     }
 
-    /// A write must not outlast the loop that hears of its end, nor the lock of the directory.
+    /// Waits for the writes, which must not outlast the loop or the lock of the data directory.
     func finish() {
         self.queue.sync {}
         self.monitor.finish()

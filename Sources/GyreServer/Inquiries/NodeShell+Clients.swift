@@ -6,7 +6,7 @@ import GyreRedis
 import GyreTLS
 import NIOCore
 
-/// Who is connected, and which keys they ask for.
+/// Inquiries about connected clients and hot keys.
 extension NodeShell {
     func hotKeys(_ question: HotKeysQuestion) -> HotKeysQuestion.Answer {
         let traffic = self.redis.traffic
@@ -23,7 +23,7 @@ extension NodeShell {
     func clients(_ question: ConnectionsQuestion) -> ConnectionsQuestion.Answer {
         let now = self.now.instant
         var counts: [String: UInt32] = [:]
-        // Only those are described that are listed: the status page asks often, and for few.
+        // Descriptions are built lazily, because the status page asks often and lists only a few connections.
         var found: [(idle: TimeSpan, describe: () -> ClientConnection)] = []
         func add(_ listener: String, idle: TimeSpan, _ describe: @escaping () -> ClientConnection) {
             counts[listener, default: 0] += 1

@@ -5,9 +5,9 @@ import GyreMessages
 import GyreNode
 import GyreRedis
 
-/// What operators ask the process, and what another node asks it on their behalf.
+/// Administrative queries to this process, which operators send directly or through another node.
 extension NodeShell {
-    /// Hands a request that is allowed to the node, or answers it here.
+    /// Passes an authorized request to the node, or answers it in the shell.
     func take(_ request: ClientRequest, for address: ReplyAddress, timeout: TimeSpan, trace: TraceContext? = nil) {
         guard case .admin(let admin) = request, self.answersItself(admin) else {
             self.redis.traffic.note(request)
@@ -17,7 +17,7 @@ extension NodeShell {
         self.ask(admin, timeout: timeout) { self.connections[address.connection]?.reply($0, to: address.request) }
     }
 
-    /// Hands a key operation that is allowed to the executor.
+    /// Passes an authorized key operation to the executor.
     func perform(_ request: KeyOperationRequest, for address: ReplyAddress, timeout: TimeSpan, trace: TraceContext?) {
         self.redis.traffic.note(request.name, isWrite: true)
         self.redis.executor.perform(request, timeout: timeout, trace: trace) {
@@ -33,7 +33,7 @@ extension NodeShell {
         }
     }
 
-    /// Asks this process or its node, and with `relay` any member; `then` is called once.
+    /// Sends an admin request to this process or its node, or with `relay` to any member. `then` is called once.
     func ask(_ request: AdminRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
         switch request {
         case .relay(self.identity.node, let request): self.ask(request, timeout: timeout, then: then)
@@ -101,7 +101,7 @@ extension NodeShell {
         }
     }
 
-    /// Reads a question, and passes on what `work` says to it, at once or later.
+    /// Decodes a question, and passes the result of `work` to `then`. `work` may complete asynchronously.
     func answer<Asked: Question>(
         _ inquiry: Inquiry, _ then: @escaping (ClientResponse) -> Void,
         by work: (Asked, @escaping (Result<Asked.Answer, Failure>) -> Void) -> Void

@@ -6,9 +6,9 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// What long work goes on.
+/// Inquiries about long-running jobs.
 extension NodeShell {
-    /// Only the disk knows how many hints there are, so the answer comes later.
+    /// Lists the running jobs. The answer is asynchronous, because the number of hints comes from the store.
     func jobs(
         _ question: JobsQuestion, timeout: TimeSpan, then: @escaping (Result<JobsQuestion.Answer, Failure>) -> Void
     ) {

@@ -10,7 +10,7 @@ import NIOCore
 /// A member that does not answer in time is ignored. Other owners have its keys, and an operator may need to lower a
 /// quorum precisely because nodes are down.
 extension NodeShell {
-    /// How long a member may take to name its large collections.
+    /// How long a member may take to list its large collections.
     private static let searchTimeoutMax = TimeSpan.seconds(2)
 
     /// Hands a change of settings to the node, unless it would weaken a bucket that has a large collection.
@@ -25,7 +25,8 @@ extension NodeShell {
         }
     }
 
-    /// Tells the check before a first link whether this cluster has a large collection.
+    /// Searches the cluster for a large collection, and reports the result to the check that precedes the first region
+    /// link.
     func findLargeCollections(forLink connection: UInt64) {
         self.findLargeCollections(timeout: Self.searchTimeoutMax) { names in
             self.withNode { $0.noteLargeCollection(names.first, forLink: connection) }

@@ -9,28 +9,28 @@ import GyreRedis
 import GyreStorage
 import NIOCore
 
-/// What a shell keeps about the room that keys take.
+/// The shell's state for monitoring the space that keys use.
 struct ShellUsage {
     var gauges = BucketGauges()
-    /// Nil without a store on a disk.
+    /// Nil if the node has no on-disk store.
     var sizes: CollectionSizes?
     /// The collections near their limit that this node watches.
     var nearLimit: Set<ObjectName> = []
 }
 
-/// What uses the disk, and which keys are the largest.
+/// Inquiries about disk usage and the largest keys.
 extension NodeShell {
     func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
         self.withNode { $0.collectionLimits(in: bucket) }
     }
 
-    /// Sets the gauges of buckets, and watches the collections that may be near their limit; wanted once a second.
+    /// Updates the bucket gauges, and watches the collections that may be near their limit. Call this once a second.
     func sampleUsage() {
         if self.now.instant >= self.usage.gauges.dueAt {
             let began = self.now.instant
             self.usage.gauges.set(self.withNode { $0.sumUsage() })
             self.readClock()
-            // With thousands of buckets it takes milliseconds.
+            // Summing takes milliseconds with thousands of buckets, so the interval grows with its duration.
             self.usage.gauges.dueAt = began.advanced(by: min(.seconds(15), self.now.instant.since(began) * 500))
         }
         let least = Collection.bytesMax / 100 * LargestKeysQuestion.nearLimitPercent
@@ -54,7 +54,7 @@ extension NodeShell {
             + states.map { StatusReport.Counter(name: $0.key.rawValue, value: UInt64($0.value)) }
     }
 
-    /// Answers once what was acknowledged is counted, and what has expired is not.
+    /// Reports usage once all acknowledged writes are counted and expired keys are excluded.
     func countUsage(
         _ question: UsageQuestion, timeout: TimeSpan, then: @escaping (Result<UsageQuestion.Answer, Failure>) -> Void
     ) {
@@ -91,7 +91,7 @@ extension NodeShell {
 }
 
 extension NodeUsage {
-    /// So many buckets with the most bytes, and under the empty name the rest, if there is any.
+    /// The `count` buckets with the most bytes. Any remaining usage is summed under the empty name.
     func largest(_ count: Int) -> [(name: ByteBuffer, usage: Usage)] {
         let named = self.buckets.filter { $0.key.readableBytes > 0 }.sorted {
             $0.value.bytes != $1.value.bytes

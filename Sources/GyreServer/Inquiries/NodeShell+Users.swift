@@ -3,15 +3,17 @@ import GyreInquiries
 import GyreMessages
 import GyreNode
 
-/// What backups and restores ask about users.
+/// Inquiries about users, which backups and restores send.
 extension NodeShell {
     private var userRecords: [UserRecord] {
         self.access.records.compactMap { if case .user(let record) = $0 { record } else { nil } }
     }
 
-    /// Why somebody is not given the hashes of secrets that `request` asks for; nil for any other request.
+    /// Why the client may not have the hashes of secrets that `request` asks for. Nil if it may, or for any other
+    /// request.
     ///
-    /// This holds while auth is off too: what anybody may do then ends when it is turned on, but a hash can be attacked for ever.
+    /// This also applies while authentication is off. Other unauthenticated access ends when authentication is turned
+    /// on, but a leaked hash can be attacked indefinitely.
     func refusalOfHashes(_ request: ClientRequest, _ access: ConnectionAccess, _ origin: AccessOrigin) -> String? {
         let request = request.unrelayed
         guard case .admin(.inquire(let inquiry)) = request, inquiry.topic == .userTable, !self.userRecords.isEmpty,

@@ -1,7 +1,7 @@
-/// About how many bytes the reads under way will bring, of all connections together. Without it, each of a crowd would count on the same
-/// room. Pure value.
+/// Estimates the total size of the responses to the reads in flight on all connections. Without this estimate, many
+/// connections would each count on the same free memory.
 struct ComingAnswers {
-    /// No connection and no command asks for more values at a time (`AnswerPace`).
+    /// The maximum number of values that one connection or command requests at a time (`AnswerPace`).
     private static let readsMost = 128
 
     private var reads = 0
@@ -9,14 +9,14 @@ struct ComingAnswers {
 
     var bytes: Int { self.reads * self.meanBytes }
 
-    /// A connection waits for another number of values.
+    /// Records that a connection now waits for `new` values instead of `old`.
     mutating func count(_ new: Int, inPlaceOf old: Int) {
         self.reads += min(max(new, 0), Self.readsMost) - min(max(old, 0), Self.readsMost)
     }
 
-    /// Learns from an answer.
+    /// Updates the average response size.
     mutating func note(_ bytes: Int) { self.meanBytes += (bytes - self.meanBytes) / 8 }
 
-    /// Forgets long answers that no others follow; wanted once a second.
+    /// Halves the average, so that the effect of past large responses fades. Call this once a second.
     mutating func age() { self.meanBytes /= 2 }
 }

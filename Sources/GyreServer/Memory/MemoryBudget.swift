@@ -1,28 +1,28 @@
 import GyreData
 import Synchronization
 
-/// What clients make the node keep, in bytes and in one sum: requests, what is collected for them, and answers that they have not taken.
+/// Accounts for the memory that the node uses for clients: requests, their intermediate results, and unread responses.
 ///
-/// Sendable: atomic. Everybody gives back what it took.
+/// Each user must release what it has reserved. Sendable: the counter is atomic.
 package final class MemoryBudget: Memory, Sendable {
-    /// An answer of so many bytes is always sent: whoever takes little is served, and a full node can be looked at.
+    /// A response up to this size is always sent, so that small requests succeed and a full node can be inspected.
     package static let shortAnswerBytes = Reservation.freeBytes
 
     /// The setting `--memory`.
     package let most: Int
     private let taken = Atomic<Int>(0)
 
-    /// Nothing is taken yet.
     package init(most: Int) { self.most = most }
 
-    /// What is taken. More than `most` for moments: what is there already is counted whether there was room for it or not.
+    /// The bytes in use. This may briefly exceed `most`, because memory that is already allocated is counted
+    /// unconditionally.
     package var used: Int { self.taken.load(ordering: .relaxed) }
-    /// What may still be taken.
+    /// The bytes that may still be reserved.
     package var left: Int { max(0, self.most - self.used) }
-    /// So many bytes of records may be read before sockets were offered those before them.
+    /// The maximum bytes of records that may be read before the earlier ones have been passed to their sockets.
     var readAheadBytes: Int { min(8 << 20, self.most / 32) }
 
-    /// Takes room; false when there is none, and then nothing was taken.
+    /// Reserves `bytes`. Returns false and reserves nothing if that would exceed the budget.
     package func take(_ bytes: Int) -> Bool {
         guard self.taken.wrappingAdd(bytes, ordering: .relaxed).newValue <= self.most else {
             self.give(bytes)
@@ -31,9 +31,9 @@ package final class MemoryBudget: Memory, Sendable {
         return true
     }
 
-    /// Counts what is there already, or what is there no more.
+    /// Adjusts the usage by `change` without checking the limit, for memory that is already allocated or freed.
     package func count(_ change: Int) { self.taken.wrappingAdd(change, ordering: .relaxed) }
 
-    /// Gives room back.
+    /// Releases `bytes`.
     package func give(_ bytes: Int) { self.taken.wrappingSubtract(bytes, ordering: .relaxed) }
 }

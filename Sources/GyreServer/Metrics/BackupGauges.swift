@@ -8,7 +8,7 @@ struct BackupGauges {
         "gyre_backup_max_age_seconds", "gyre_backup_monitored_since_timestamp_seconds",
     ]
 
-    /// By destination, in the order of `names`.
+    /// The gauges of each destination, in the order of `names`.
     private var gauges: [String: [Gauge]] = [:]
 
     mutating func set(_ records: [BackupRecord], at now: UInt64) {

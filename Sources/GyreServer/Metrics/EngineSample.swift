@@ -5,14 +5,14 @@ import GyreBase
 import GyreLevelDB
 import Synchronization
 
-/// What a store has counted since it was opened. Pure value.
+/// A snapshot of a store's statistics since it was opened.
 struct EngineSample: Sendable {
     let commits: CommitFigures
     let filter: FilterFigures
     let cache: CacheFigures
-    /// What is left on its disk; nil when the system does not say.
+    /// The free disk space, or nil if it cannot be determined.
     let room: DiskRoom?
-    /// What was said when a file of the store was last found damaged.
+    /// LevelDB's most recent corruption message.
     let damage: String?
 
     init(_ engine: LevelDBEngine) {
@@ -24,16 +24,16 @@ struct EngineSample: Sendable {
     }
 }
 
-/// What the system says of this process.
+/// The resource usage of this process, as the operating system reports it.
 enum ProcessFigures {
-    /// Time on processors and the most memory that was in use.
+    /// The CPU time and the peak memory usage.
     static var usage: rusage {
         var usage = rusage()
         getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
         return usage
     }
 
-    /// Bytes of memory that are in use; zero when the system does not say.
+    /// The resident set size, or zero if it cannot be determined.
     static var residentBytes: UInt64 {
         guard let words = self.text(of: "/proc/self/statm")?.split(separator: " "), words.count > 1,
             let pages = UInt64(words[1])
@@ -51,7 +51,7 @@ enum ProcessFigures {
     }
 }
 
-/// Gauges of LevelDB's levels, which are set when somebody scrapes.
+/// Gauges of LevelDB's levels, which are updated on each scrape.
 final class LevelGauges: Sendable {
     /// How long a scrape waits for LevelDB.
     private static let waitMillisecondsMax = 500
@@ -84,7 +84,7 @@ final class LevelGauges: Sendable {
         for await _ in ended {}
     }
 
-    /// Takes in the rows that LevelDB prints; it prints none for a level that was never used.
+    /// Updates the gauges from LevelDB's statistics, which omit levels that were never used.
     private func set(_ levels: [LevelFigures]) {
         for level in levels where self.gauges.indices.contains(level.level) {
             let gauge = self.gauges[level.level]

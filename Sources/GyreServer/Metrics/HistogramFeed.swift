@@ -2,9 +2,9 @@ import CoreMetrics
 import GyreBase
 import GyreMetrics
 
-/// A histogram of swift-metrics that is filled with what was counted for a second. Confined to its shell.
+/// Feeds each second's aggregated counts into a swift-metrics histogram. Confined to its shell.
 struct HistogramFeed {
-    /// Which powers of two are bounds, and what one counted unit is worth in the metric's unit.
+    /// The powers of two that serve as bucket bounds, and the factor that converts counted units to the metric's unit.
     struct Scale {
         let bounds: [Double]
         let firstExponent: Int
@@ -18,7 +18,7 @@ struct HistogramFeed {
         /// Plain counts.
         static let counts = Scale(bounds: MetricCatalogue.countBounds, firstExponent: 0, step: 1, unit: 1)
 
-        /// The counts in the metric's buckets, the last one above all bounds.
+        /// Converts `powers` to the metric's buckets. The last bucket counts the values above all bounds.
         func counts(_ powers: PowerHistogram) -> [UInt64] {
             var counts = [UInt64](repeating: 0, count: self.bounds.count + 1)
             for (exponent, count) in powers.counts.enumerated() where count > 0 {
@@ -29,7 +29,7 @@ struct HistogramFeed {
         }
     }
 
-    /// Observations a second that are handed one by one to a backend that takes them no other way; the rest is left out.
+    /// The maximum observations per second for a backend that accepts them only one by one. The rest are dropped.
     private static let singlesMax: UInt64 = 1_000
 
     private let handler: any RecorderHandler
@@ -40,7 +40,6 @@ struct HistogramFeed {
         self.scale = scale
     }
 
-    /// Adds what was counted.
     func add(_ powers: PowerHistogram) {
         if powers.isEmpty { return }
         let counts = self.scale.counts(powers)

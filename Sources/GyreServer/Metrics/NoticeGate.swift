@@ -3,13 +3,12 @@ import Logging
 
 /// Lets a bounded number of log lines through per second and counts the rest. Confined to its shell.
 struct NoticeGate {
-    /// The damage of the store that was logged last.
+    /// The corruption message that was logged last.
     fileprivate var damage: String?
     private let perSecondMax: Int
     private var admitted = 0
     private var suppressed = 0
 
-    /// Lets `perSecondMax` lines a second through.
     init(perSecondMax: Int) { self.perSecondMax = perSecondMax }
 
     /// Whether one more line may be written now.
@@ -22,7 +21,7 @@ struct NoticeGate {
         return false
     }
 
-    /// Starts a new second; returns how many lines the last one held back.
+    /// Starts a new second, and returns the number of lines that were suppressed in the previous one.
     mutating func beginSecond() -> Int {
         defer {
             self.admitted = 0
@@ -33,7 +32,7 @@ struct NoticeGate {
 }
 
 extension NodeShell {
-    /// Says something about a connection that misbehaves, unless too much was said this second.
+    /// Logs a problem with a connection, subject to the rate limit.
     ///
     /// With `address`, the line also has that address and the name of the member that advertises it.
     func notice(
@@ -54,7 +53,7 @@ extension NodeShell {
         self.members.first { $0.address == address && $0.state != .removed }
     }
 
-    /// Says once which file of the store is damaged.
+    /// Logs a corruption message from the store, unless it repeats the previous one.
     func noticeDamage(_ damage: String?) {
         guard let damage, damage != self.notices.damage else { return }
         self.notices.damage = damage

@@ -8,7 +8,7 @@ import GyreNode
 import GyreRedis
 import GyreSystem
 
-/// What a shell hands over once a second beside its own counters.
+/// The values that a shell samples once a second, in addition to its counters.
 struct ServerSample {
     let node: NodeCounters
     let connections: Int
@@ -17,15 +17,16 @@ struct ServerSample {
     let residentBytes = ProcessFigures.residentBytes
     var storage: EngineSample?
     var spans: (written: UInt64, dropped: UInt64)?
-    /// When the certificate ends, when its renewal is due, and how often that has failed; nil where nothing is encrypted.
+    /// The certificate's expiry time, the time at which renewal is due, and the number of failed renewals. Nil if TLS
+    /// is off.
     var certificate: (expires: WallTime, due: WallTime, failures: UInt64)?
-    /// Events that the audit log has lost.
+    /// The number of events that the audit log has dropped.
     var auditDropped: UInt64 = 0
-    /// What clients make the node keep, and the most that they may.
+    /// The memory in use for clients, and its limit.
     var keptBytes = 0
     var keptBytesMax = 0
     var health: NodeHealth?
-    /// How many peers the node asks last.
+    /// The number of peers that the node considers slow, and therefore queries last.
     var slowPeers = 0
 
     init(node: NodeCounters, connections: Int, requestBytes: Int, loopDelay: TimeSpan) {
@@ -36,7 +37,7 @@ struct ServerSample {
     }
 }
 
-/// Hands what the loop counted to swift-metrics once a second, so that the hot path counts in plain integers.
+/// Publishes the loop's counters to swift-metrics once a second, so that the hot path can use plain integers.
 ///
 /// Confined to its shell.
 struct ServerMetrics {
@@ -72,7 +73,7 @@ struct ServerMetrics {
     private let slowPeers = Gauge(label: "gyre_slow_peers")
     private var last = Totals()
 
-    /// What was handed over already.
+    /// The totals that have already been published.
     private struct Totals {
         var requests = ShellCounters().requests
         var shell: [UInt64] = []
@@ -134,12 +135,12 @@ struct ServerMetrics {
         self.last.storage = self.storage.map { _ in 0 }
     }
 
-    /// The labels of each pair of operation and outcome, placed as the shell counts them.
+    /// The labels of each pair of operation and outcome, in the order of `ShellCounters.requests`.
     private static let places: [[(String, String)]] = OperationKind.allCases.flatMap { operation in
         OutcomeLabel.allCases.map { [("operation", operation.name), ("outcome", $0.name)] }
     }
 
-    /// Adds what happened since the last sample, and starts the latencies of the next second.
+    /// Publishes the changes since the last sample, and resets the histograms for the next second.
     mutating func sample(_ counters: ShellCounters, _ sample: ServerSample) {
         for (index, metric) in self.requests.enumerated() {
             Self.hand(counters.requests[index], &self.last.requests[index], to: metric)
@@ -190,7 +191,7 @@ struct ServerMetrics {
 
     private mutating func handLatencies(_ counters: ShellCounters) {
         for index in counters.answered.latencies.indices where counters.answered.latencies[index].count > 0 {
-            // Most pairs never happen; a series of buckets is made for those that do.
+            // Most pairs never occur, so their histograms are created on first use.
             let feed =
                 self.latencies[index]
                 ?? HistogramFeed("gyre_request_duration_seconds", Self.places[index], .latencies)

@@ -4,9 +4,9 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// What a request asks for, for counting.
+/// Classifies requests for metrics.
 extension OperationKind {
-    /// What `request` asks for. No initializer, which would own what it is given and so keep a copy of it.
+    /// The kind of `request`. This is not an initializer, which would consume its argument and so force a copy.
     static func of(_ request: ClientRequest) -> OperationKind {
         switch request {
         case .write(.put), .admin(.operate): .put
@@ -16,7 +16,7 @@ extension OperationKind {
         }
     }
 
-    /// The word in metrics.
+    /// The label value in metrics.
     var name: String {
         switch self {
         case .put: "put"
@@ -27,11 +27,10 @@ extension OperationKind {
     }
 }
 
-/// How a request ended, for counting.
+/// The outcome of a request, for metrics.
 enum OutcomeLabel: Int, CaseIterable {
     case done, notFound, unavailable, unknown, overloaded, timeout, refused
 
-    /// How a request that was answered with `response` ended.
     static func of(_ response: ClientResponse) -> OutcomeLabel {
         switch response {
         case .operated(.readTimedOut): .timeout
@@ -52,7 +51,7 @@ enum OutcomeLabel: Int, CaseIterable {
         }
     }
 
-    /// The word in metrics.
+    /// The label value in metrics.
     var name: String {
         switch self {
         case .done: "done"
@@ -66,11 +65,10 @@ enum OutcomeLabel: Int, CaseIterable {
     }
 }
 
-/// What a message between nodes is about, for counting.
+/// The category of a peer message, for metrics.
 enum PeerKind: Int, CaseIterable {
     case gossip, data, exchange, other
 
-    /// What `message` is about.
     static func of(_ message: PeerMessage) -> PeerKind {
         switch message {
         case .membership, .buckets, .access, .clocks, .clockProbe: .gossip
@@ -83,7 +81,7 @@ enum PeerKind: Int, CaseIterable {
         }
     }
 
-    /// The word in metrics.
+    /// The label value in metrics.
     var name: String {
         switch self {
         case .gossip: "gossip"
@@ -94,19 +92,19 @@ enum PeerKind: Int, CaseIterable {
     }
 }
 
-/// The answered requests of a shell by kind and end, and how long they took. A value inside its counters.
+/// The counts and latencies of a shell's answered requests, by operation and outcome.
 struct AnswerTally {
     /// Requests by operation and outcome.
     private(set) var requests = [UInt64](
         repeating: 0, count: OperationKind.allCases.count * OutcomeLabel.allCases.count)
-    /// Latencies of the last second, placed as `requests`.
+    /// The latencies of the last second, indexed like `requests`.
     var latencies = [LatencyHistogram](
         repeating: LatencyHistogram(), count: OperationKind.allCases.count * OutcomeLabel.allCases.count)
     /// Sizes of values put, in bytes.
     var putBytes = PowerHistogram()
     /// Sizes of records that gets returned, in bytes.
     var getBytes = PowerHistogram()
-    /// Values that a get found under one key.
+    /// The number of siblings that each get found.
     var siblings = PowerHistogram()
 
     /// Counts an answered request.
@@ -116,7 +114,7 @@ struct AnswerTally {
         self.latencies[place].record(span)
     }
 
-    /// Counts an answered request, and what its answer says of the object.
+    /// Counts an answered request, and records the size and sibling count of its object.
     mutating func record(
         _ operation: OperationKind, _ response: ClientResponse, valueBytes: Int, took span: TimeSpan
     ) {
@@ -132,16 +130,15 @@ struct AnswerTally {
     }
 }
 
-/// What a shell counts: plain integers of one loop, sampled into metrics once a second. Confined to the shell's loop.
+/// A shell's counters: plain integers that are sampled into metrics once a second. Confined to the shell's loop.
 ///
-/// A class, so that each integer is a property of its own, which the compiler sees changed by simple additions only: then no
-/// count costs a check for overlapping accesses.
+/// This is a class so that each integer is a separate property that changes only by simple additions. The compiler can
+/// then omit the exclusivity checks.
 final class ShellCounters {
     /// The totals at the last `CONFIG RESETSTAT`. Only `INFO` subtracts them, because metrics must never decrease.
     var infoBaseline = InfoTotals()
     /// Entries ever added to `ACL LOG`.
     var denialsLogged = 0
-    /// Connections accepted.
     var connectionsAccepted: UInt64 = 0
     /// Connections refused because there were too many.
     var connectionsRefused: UInt64 = 0
@@ -149,34 +146,32 @@ final class ShellCounters {
     var slowReaders: UInt64 = 0
     /// Handshakes refused or not completed in time.
     var handshakesRefused: UInt64 = 0
-    /// Frames that could not be read; each ended its connection.
+    /// Invalid frames, each of which closed its connection.
     var framesRejected: UInt64 = 0
     /// Answers and messages too large to be sent.
     var framesUnsendable: UInt64 = 0
-    /// Messages to peers dropped because there was no connection, or too much waited on it.
+    /// Messages to peers that were dropped because there was no connection or its queue was full.
     var peerMessagesDropped: UInt64 = 0
-    /// Dials that led to no connection.
     var dialsFailed: UInt64 = 0
-    /// Requests that were refused, or would be with access on, because whoever asked may not do that.
+    /// Requests that lacked permission. This includes those that were served because authentication is not enforced.
     var denied: UInt64 = 0
     /// Logins with a wrong name or secret.
     var loginsFailed: UInt64 = 0
-    /// Batches handed to the disk, and the requests in them.
+    /// Batches of requests submitted to the store.
     var storageBatches: UInt64 = 0
-    /// Requests handed to the disk.
+    /// Requests submitted to the store.
     var storageRequests: UInt64 = 0
-    /// What was answered.
     var answered = AnswerTally()
-    /// Bytes read from connections, and written to them.
+    /// Bytes read from connections.
     var receivedBytes: UInt64 = 0
     /// Bytes written to connections.
     var sentBytes: UInt64 = 0
-    /// Messages of peers, by `PeerKind`.
+    /// Messages received from peers, by `PeerKind`.
     var peerReceived = PeerCounts(repeating: 0)
     /// Messages to peers, by `PeerKind`.
     var peerSent = PeerCounts(repeating: 0)
 
-    /// Numbers by `PeerKind`.
+    /// One counter per `PeerKind`.
     typealias PeerCounts = InlineArray<4, UInt64>
 
     /// Requests by operation and outcome.
@@ -187,7 +182,7 @@ final class ShellCounters {
         self.answered.record(operation, outcome, took: span)
     }
 
-    /// Counts an answered request, and what its answer says of the object.
+    /// Counts an answered request, and records the size and sibling count of its object.
     func record(_ operation: OperationKind, _ response: ClientResponse, valueBytes: Int, took span: TimeSpan) {
         self.answered.record(operation, response, valueBytes: valueBytes, took: span)
     }

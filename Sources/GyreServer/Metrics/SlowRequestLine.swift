@@ -4,8 +4,8 @@ import Logging
 import NIOCore
 
 extension SlowRequest {
-    /// What a line about the request says; docs/operating/operations.md explains the main fields.
-    /// The key is named by its token only.
+    /// The log fields of a slow request. docs/operating/operations.md explains the main ones. The key is identified
+    /// only by its token.
     var metadata: Logger.Metadata {
         func milliseconds(_ span: TimeSpan) -> Logger.MetadataValue { "\(Double(span.nanoseconds / 1_000) / 1_000)" }
         var metadata: Logger.Metadata = [
@@ -18,7 +18,7 @@ extension SlowRequest {
             metadata["handed_to"] = "\(owner)"
         } else if let localDisk = self.localDisk {
             metadata["own_disk_ms"] = milliseconds(localDisk)
-            // A put goes out once the own disk has it; a get asks everybody at once.
+            // A put is sent to the replicas after the local write, whereas a get queries all replicas concurrently.
             let others =
                 self.operation == .get
                 ? self.total : TimeSpan(nanoseconds: self.total.nanoseconds - localDisk.nanoseconds)
@@ -30,7 +30,7 @@ extension SlowRequest {
         return metadata
     }
 
-    /// The bucket as one word of at most 64 characters: what is not printable ASCII becomes a question mark.
+    /// The bucket name as one word of at most 64 characters. Bytes other than printable ASCII become question marks.
     private static func printable(_ bytes: ByteBuffer) -> String {
         let shown = bytes.readableBytesView.prefix(64).map { (0x21...0x7E).contains($0) ? $0 : UInt8(ascii: "?") }
         return String(decoding: shown, as: UTF8.self)

@@ -4,41 +4,41 @@ import GyreRedis
 import NIOCore
 import Synchronization
 
-/// What one kind of request did in one second. Pure value.
+/// The statistics of one kind of request for one second.
 package struct OperationSecond: Hashable, Sendable {
-    /// The word in metrics: put, get, delete or other.
+    /// The label value in metrics: put, get, delete or other.
     package let operation: String
     /// Requests answered.
     package let count: UInt64
-    /// Those among them that ended as their client wished, or with a key that is not there.
+    /// The number of those requests that succeeded or found no key.
     package let good: UInt64
-    /// Latencies in microseconds that so many of 1,000 did not exceed; zero when there were none.
+    /// The median latency in microseconds, or zero if there were no requests.
     package let p50: UInt64
-    /// As `p50`, for 900.
+    /// The 90th percentile of the latency in microseconds.
     package let p90: UInt64
-    /// As `p50`, for 990.
+    /// The 99th percentile of the latency in microseconds.
     package let p99: UInt64
-    /// As `p50`, for all.
+    /// The maximum latency in microseconds.
     package let most: UInt64
 }
 
-/// One second in the life of a node. Pure value.
+/// A node's statistics for one second.
 package struct StatsSample: Hashable, Sendable {
-    /// When it ended, in milliseconds since 1970.
+    /// The end of the second, in milliseconds since 1970.
     package let wallMilliseconds: UInt64
-    /// By kind of request, in a fixed order.
+    /// The statistics for each kind of request, in a fixed order.
     package let operations: [OperationSecond]
     /// Open connections.
     package let connections: Int
-    /// The longest wait of a due timer for the loop, in microseconds.
+    /// The longest delay of a timer on the event loop.
     package let loopDelayMicroseconds: UInt64
-    /// Bytes of values that are being put.
+    /// The bytes of the values in the puts in flight.
     package let requestBytes: Int
-    /// Counted since the start: bytes from and to connections.
+    /// The bytes received from connections since startup.
     package let receivedBytes: UInt64
-    /// As `receivedBytes`, the other direction.
+    /// The bytes sent to connections since startup.
     package let sentBytes: UInt64
-    /// Memory of the process in use, in bytes.
+    /// The resident set size of the process.
     package let residentBytes: UInt64
 
     init(_ counters: ShellCounters, _ sample: ServerSample, at wall: WallTime) {
@@ -66,9 +66,10 @@ package struct StatsSample: Hashable, Sendable {
     }
 }
 
-/// What a node shows to code outside its loop: its last seconds, written once a second, and how it speaks to clients. Sendable.
+/// The state that a node publishes to code outside its loop: recent statistics, which it adds once a second, the
+/// cluster time, and the encoding of causal contexts.
 package final class StatsSnapshot: Sendable {
-    /// Seconds that are kept; older ones are dropped.
+    /// The number of samples that are kept. Older ones are dropped.
     package static let samplesMax = 120
 
     private let kept = Mutex<[StatsSample]>([])
@@ -95,6 +96,6 @@ package final class StatsSnapshot: Sendable {
         }
     }
 
-    /// What is kept, oldest first; empty in the first second.
+    /// The recent samples, oldest first. Empty during the first second.
     package var samples: [StatsSample] { self.kept.withLock { $0 } }
 }

@@ -6,7 +6,8 @@ import GyreTLS
 import GyreWire
 import NIOCore
 
-/// The second connection to the peer of a link. The peer cannot tell it from a link. Confined to the shell's loop.
+/// A second connection to the peer of a link, for long messages. To the peer, it looks like an ordinary link. Confined
+/// to the shell's loop.
 final class BulkConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -93,7 +94,7 @@ final class BulkConnection: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A TLS shutdown that is not clean still shows that the peer has stopped reading, unlike a timeout or a reset.
+        // Unlike a timeout or a reset, an unclean TLS shutdown still shows that the peer has finished reading.
         if case .finishing = self.phase, !(error is IOError) { return context.close(promise: nil) }
         self.fail(TLSFailure(error).map { "\($0)" } ?? plainText(of: error))
     }

@@ -18,7 +18,7 @@ struct BulkQueue {
         let bytes: Int
     }
 
-    /// What a message counts for besides its records, so that the number of messages is limited too.
+    /// A fixed size that is added for each message, so that the byte limit also bounds the number of messages.
     private static let overheadBytes = 256
 
     private var entries = CircularBuffer<Entry>()
@@ -41,7 +41,7 @@ struct BulkQueue {
         return !self.subjects.isEmpty && !self.subjects.isDisjoint(with: Self.subjects(of: message))
     }
 
-    /// Appends a long message, or a short one that is held back.
+    /// Appends a long message, or a short one that must be delayed.
     mutating func append(_ message: PeerMessage) {
         let bytes = message.recordBytes
         let entry = Entry(message: message, isLong: bytes >= PeerMessage.longBytes, bytes: bytes + Self.overheadBytes)
@@ -50,7 +50,7 @@ struct BulkQueue {
         self.subjects.formUnion(Self.subjects(of: message))
     }
 
-    /// Removes the first message if it is long. It holds others back until `takeReleased` is called.
+    /// Removes the first message if it is long. It continues to delay related messages until `takeReleased` is called.
     mutating func takeLong() -> PeerMessage? {
         guard let entry = self.entries.first, entry.isLong else { return nil }
         self.entries.removeFirst()
@@ -59,7 +59,8 @@ struct BulkQueue {
         return entry.message
     }
 
-    /// The peer has read all messages that were taken. Removes the short ones that need not wait any longer, in their order.
+    /// Removes and returns, in order, the short messages that no longer need to wait. Call this once the peer has read
+    /// all messages that were taken.
     mutating func takeReleased() -> [PeerMessage] {
         let entries = self.entries
         self = BulkQueue()

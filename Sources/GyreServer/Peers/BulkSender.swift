@@ -10,11 +10,12 @@ import NIOCore
 /// The connection is opened for a long message and closed after it. The peer closes its side once it has read everything,
 /// which releases the short messages that had to wait. Confined to the shell's loop.
 final class BulkSender {
-    /// The most messages on one connection, because their subjects are remembered until it is closed.
+    /// The maximum number of messages per connection, because their subjects are remembered until it is closed.
     private static let messagesPerConnectionMax = 16
     /// After a failed dial, long messages use the link itself for this long.
     private static let redialDelay = TimeSpan.seconds(10)
-    /// Far more long forwards than can be sent before the node repeats the first of them.
+    /// The number of remembered tags. It far exceeds the number of long forwards that can be sent before the node
+    /// retries the first.
     private static let forwardTagsMax = 1_024
 
     private let shell: NodeShell
@@ -27,12 +28,12 @@ final class BulkSender {
     /// The tags of the last long forwards that were accepted.
     private var forwardTags = CircularBuffer<UInt64>()
     private var connection: BulkConnection?
-    /// Whether a dial, a frame or a close is in progress, whose end calls `advance`.
+    /// Whether a dial, a write or a close is in progress. Its completion calls `advance`.
     private var isWaiting = false
     private var dialAt = Instant.start
-    /// What is left to be written of the current frame.
+    /// The unwritten bytes of the current frame.
     private var frameBytes = 0
-    /// What the memory budget was told.
+    /// The bytes that are currently charged to the memory budget.
     private var countedBytes = 0
 
     init(link: PeerLink, to node: NodeID, shell: NodeShell) {
@@ -51,7 +52,7 @@ final class BulkSender {
     /// Whether a short message must be passed to `send`, because it would otherwise overtake an earlier one.
     func delays(_ message: PeerMessage) -> Bool { self.queue.delays(message) }
 
-    /// Takes a long message, or a short one that is held back; false if it was dropped.
+    /// Queues a long message, or a short one that must be delayed. Returns false if the message was dropped.
     func send(_ message: PeerMessage) -> Bool {
         guard let link = self.link else { return false }
         if self.longBytes > 0, case .forwarded(let tag, .found(let record)) = message {
@@ -79,12 +80,13 @@ final class BulkSender {
         return false
     }
 
-    /// Starts the next step.
+    /// Starts the next dial, write or close, if one is needed.
     private func advance() {
         guard let link = self.link else { return }
         self.isWaiting = true
         if let connection = self.connection {
-            // Short messages that wait are released only by the end of the connection.
+            // Delayed short messages are released only when the connection closes, so close it early if any are
+            // waiting.
             let messagesMax = self.queue.shortBytes > 0 ? 1 : Self.messagesPerConnectionMax
             guard self.queue.takenCount < messagesMax, let message = self.queue.takeLong() else {
                 return connection.finish()
@@ -106,7 +108,7 @@ final class BulkSender {
         }
     }
 
-    /// Without a connection, the frame goes over the link.
+    /// Encodes and writes a long message. If `connection` is nil, it uses the link itself.
     private func write(_ message: PeerMessage, over connection: BulkConnection?) {
         self.frameBytes = message.recordBytes
         let encoded = self.shell.encodeAside { try FrameEncoder.parts(of: message) }

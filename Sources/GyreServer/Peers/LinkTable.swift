@@ -1,29 +1,26 @@
 import GyreBase
 
-/// The links of a shell to its peers, found by node. Confined to the shell's loop.
+/// A shell's links to its peers, indexed by node. Confined to the shell's loop.
 ///
-/// Sorted by node instead of hashed: every message to a peer looks here, there are few peers, and a search without hashing
-/// calls nothing that the compiler cannot see through. For the same reason numbers are compared, not nodes.
+/// It is a sorted array instead of a dictionary. Every message to a peer needs a lookup, peers are few, and the
+/// compiler can fully inline a search without hashing. For the same reason, it compares raw values instead of
+/// `NodeID`s.
 struct LinkTable {
     private var entries: [(node: NodeID, link: PeerLink)] = []
 
-    /// Whether there is none.
     var isEmpty: Bool { self.entries.isEmpty }
 
-    /// How many there are.
     var count: Int { self.entries.count }
 
-    /// All links.
     var all: [PeerLink] { self.entries.map(\.link) }
 
-    /// The link to `node`.
     subscript(_ node: NodeID) -> PeerLink? {
         let place = self.place(of: node)
         guard place < self.entries.count, self.entries[place].node.rawValue == node.rawValue else { return nil }
         return self.entries[place].link
     }
 
-    /// The table with another link to `node`, or with none.
+    /// Returns a copy in which the link to `node` is replaced, or removed if `link` is nil.
     func with(_ link: PeerLink?, to node: NodeID) -> LinkTable {
         var table = self
         let place = self.place(of: node)
@@ -32,7 +29,7 @@ struct LinkTable {
         return table
     }
 
-    /// Where `node` is or would be.
+    /// The index of `node`, or the index at which it would be inserted.
     private func place(of node: NodeID) -> Int {
         var low = 0
         var high = self.entries.count

@@ -6,21 +6,22 @@ import GyreNode
 import NIOCore
 import NIOPosix
 
-/// Why dials fail, kept for status.
+/// Records why dials fail, for the status report.
 extension NodeShell {
-    /// Addresses that are remembered. Beyond that all are forgotten, and those that matter fail again within seconds.
+    /// The maximum number of recorded addresses. At the limit all are cleared, and the relevant ones fail again within
+    /// seconds.
     private static let dialFaultsMax = 2 * MembershipOptions.membersMax
-    /// Reasons may be another process's words.
+    /// Reasons are truncated, because they may come from another process.
     private static let reasonCharactersMax = 300
 
-    /// Keeps why a dial of `address` gave no link, until one does.
+    /// Records why a dial of `address` failed. The record is kept until a dial succeeds.
     func noteFault(at address: PeerAddress, _ kind: LinkFault.Kind, _ reason: String) {
         if self.dialFaults.count >= Self.dialFaultsMax { self.dialFaults.removeAll() }
         let short = String(String.UnicodeScalarView(reason.unicodeScalars.prefix(Self.reasonCharactersMax)))
         self.dialFaults[address] = LinkFault(node: nil, address: address.description, kind: kind, reason: short)
     }
 
-    /// The same for a connection that did not come about.
+    /// Records a failure to connect to `address`.
     func noteFault(at address: PeerAddress, _ error: any Error) {
         let (kind, reason) = self.fault(of: error, at: address)
         self.noteFault(at: address, kind, reason)
@@ -36,7 +37,7 @@ extension NodeShell {
         }
     }
 
-    /// The members without a link whose last dial failed, and the seeds of that kind.
+    /// The faults of the members and seeds that have no link and whose last dial failed.
     var linkFaults: [LinkFault] {
         let members = self.members.filter { $0.state != .removed }
         let addresses = Set(members.map(\.address))
@@ -47,7 +48,7 @@ extension NodeShell {
     private func fault(ofSeed address: PeerAddress, isAlone: Bool) -> LinkFault? {
         guard isAlone, self.peerClaims.isEmpty, self.linksByAddress[address]?.isOpen == true else {
             let fault = self.dialFaults[address]
-            // A seed is dialled rarely. The node that answered there may have joined since, under another of its addresses.
+            // Seeds are dialed rarely. The node that answered may since have joined under a different address.
             let hasJoined = fault?.foreignNode.map { self.links[NodeID(rawValue: $0)] != nil } ?? false
             return hasJoined ? nil : fault
         }

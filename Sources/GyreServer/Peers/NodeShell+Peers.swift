@@ -23,7 +23,7 @@ extension NodeShell {
         }
     }
 
-    /// A peer has welcomed `link`. Of two links to one node the newer stays, because the older may be half dead.
+    /// Registers `link` after its handshake. It replaces any older link to the same node, which may be half-open.
     func linkOpened(_ link: PeerLink, to node: NodeID) {
         self.dialFaults[link.address] = nil
         let older = self.links[node]
@@ -42,15 +42,16 @@ extension NodeShell {
         self.resolveSeedsAgain()
     }
 
-    /// Dials peers that say they are elsewhere than where the link to them leads. Such a peer has moved, or it is two processes
-    /// of which one would hear nothing from here and so never learn of the other. Once a second, since two would take turns.
+    /// Dials peers that claim a different address than their link has. Such a peer has either moved or is running
+    /// twice. In the second case, one process would otherwise never hear from this node, and so never learn of the
+    /// other. This runs only once a second, because two such processes would keep displacing each other's link.
     private func dialClaims() {
         for (node, address) in self.peerClaims.values {
             if let link = self.links[node], link.address != address { self.dial(address) }
         }
     }
 
-    /// `link` is gone; the node hears of it only if there is no newer one.
+    /// Removes a closed link. The node is notified only if no newer link has replaced it.
     func linkClosed(_ link: PeerLink, to node: NodeID) {
         guard self.links[node] === link else { return }
         self.links = self.links.with(nil, to: node)
@@ -72,7 +73,8 @@ extension NodeShell {
         if !isTaken { self.counters.peerMessagesDropped += 1 }
     }
 
-    /// Keeps a message for a peer that has dialled this node and is being dialled back; false when nobody is dialled for it.
+    /// Buffers a message for a peer that has dialed this node and is being dialed back. Returns false if it was not
+    /// buffered.
     func buffer(_ message: PeerMessage, for node: NodeID) -> Bool {
         for claim in self.peerClaims.values where claim.node == node {
             if let link = self.linksByAddress[claim.address], link.buffer(message, for: node) { return true }
@@ -80,10 +82,10 @@ extension NodeShell {
         return false
     }
 
-    /// A peer has said something over a connection that it opened.
+    /// Handles a message that arrived on a peer's inbound connection.
     func receive(_ message: PeerMessage, from node: NodeID) {
         if case .tombstones(.marker) = message, self.hasSeveralConnections(of: node) {
-            // A later one is of a later round.
+            // A later marker belongs to a later round, so it replaces the earlier one.
             self.delayedMarkers.removeAll { $0.node == node }
             return self.delayedMarkers.append((node, message))
         }
@@ -99,10 +101,10 @@ extension NodeShell {
         self.deliver(.peer(node, spans.onReceive(message, from: node, at: self.now.instant)))
     }
 
-    /// Whether a peer has left a connection for another one, over which it may have said something that is not read yet.
+    /// Whether a peer has several inbound connections. An older one may then still carry unread messages.
     private func hasSeveralConnections(of node: NodeID) -> Bool { self.peerClaims.values.count { $0.node == node } > 1 }
 
-    /// Takes in markers once all that was said before them has been.
+    /// Delivers the delayed markers once all earlier messages from their peers have been delivered.
     func releaseMarkers() {
         for (node, message) in self.delayedMarkers where !self.hasSeveralConnections(of: node) {
             self.deliver(.peer(node, message))
@@ -110,7 +112,7 @@ extension NodeShell {
         self.delayedMarkers.removeAll { !self.hasSeveralConnections(of: $0.node) }
     }
 
-    /// A peer has introduced itself at its own dial: without a link back it could be heard and not be answered.
+    /// Dials a peer that has connected to this node, because replies to it need an outbound link.
     func dialBack(_ node: NodeID, _ address: PeerAddress) {
         if self.links[node] == nil, node != self.identity.node, !self.foreignNodes.contains(node) {
             self.dial(address)

@@ -8,10 +8,10 @@ import GyreWire
 import Logging
 import NIOCore
 
-/// The connection that this node opened to a peer; all it says to that peer goes here, answers included.
-/// Long messages are passed on to a `BulkSender`.
+/// An outbound connection to a peer. It carries all messages to that peer, including replies. Long messages are passed
+/// on to a `BulkSender`.
 ///
-/// Confined to the shell's loop. Carries frames in one direction after the handshake.
+/// After the handshake, frames travel in one direction only. Confined to the shell's loop.
 final class PeerLink: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -23,7 +23,7 @@ final class PeerLink: ChannelInboundHandler {
         case closed
     }
 
-    /// What was dialled.
+    /// The address that was dialed.
     let address: PeerAddress
     private let shell: NodeShell
     private let handshakeDeadline: Instant
@@ -33,26 +33,26 @@ final class PeerLink: ChannelInboundHandler {
     private var greeting = ForeignGreeting()
     private var phase = Phase.dialling
     private var output = ConnectionOutput()
-    /// What the channel says, kept here since every message asks for it.
+    /// The channel's writability, cached because every message checks it.
     private var isWritable = false
-    /// Bytes that the peer has not taken, as the shell knows them.
+    /// The unsent bytes that are currently charged to the memory budget.
     private var countedBytes = 0
-    /// Bytes of short messages that were taken since the link is full.
+    /// The bytes of short messages that were accepted since the link became full.
     private var squeezedBytes = 0
     private var values: WaitingValues
     /// Created for the first long message.
     private var bulk: BulkSender?
-    /// Whether the connection is encrypted, and whose certificate was shown.
+    /// Whether the connection is encrypted, and the certificate that the peer presented.
     private(set) var security = ConnectionSecurity(isEncrypted: false)
     /// Whether the other end is this very node.
     private(set) var isLoop = false
-    /// Whether the shell knows already why the handshake came to nothing.
+    /// Whether the reason for a failed handshake has already been reported to the shell.
     private var isExplained = false
     /// The protocol version that the handshake agreed on.
     private(set) var format = FormatVersion.first
-    /// What is kept for a peer that dialled and is being dialled back, and how many messages that is.
+    /// The encoded messages for a peer that is being dialed back, and their number. They are sent after the handshake.
     private var early = (node: NodeID?.none, messages: ByteBuffer(), count: UInt64(0))
-    /// The most bytes of it; they are answers to what the peer asked in the first moments.
+    /// The size limit of `early`, which holds only the replies to the peer's first requests.
     private static let earlyBytesMax = 1 << 20
 
     init(address: PeerAddress, shell: NodeShell) {
@@ -63,18 +63,19 @@ final class PeerLink: ChannelInboundHandler {
         self.handshakeDeadline = shell.now.instant.advanced(by: shell.limits.handshakeTimeout)
     }
 
-    /// The own end of the connection, once there is one.
+    /// The local end of the connection, once there is one.
     var localAddress: SocketAddress? { self.context?.localAddress }
 
     /// The peer's end of the connection, once there is one.
     var remoteAddress: SocketAddress? { self.context?.remoteAddress }
 
-    /// Whether a peer has welcomed it.
+    /// Whether the handshake has succeeded.
     var isOpen: Bool { if case .open = self.phase { true } else { false } }
 
     // MARK: - The channel
 
-    // A host with several addresses is dialled on several channels at once; the first that opens is this link.
+    // A host with several addresses is dialed on several channels at once. Only the first that opens belongs to this
+    // link.
 
     func handlerRemoved(context: ChannelHandlerContext) { if context === self.context { self.context = nil } }
 
@@ -136,7 +137,7 @@ final class PeerLink: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// Leaves a peer whose certificate would not be taken any more.
+    /// Disconnects if the peer's certificate is no longer trusted.
     func checkCertificate() {
         if self.context != nil, self.shell.tls?.stillTrusts(self.security) == false { self.refuse(NodeShell.untrusted) }
     }
@@ -149,7 +150,8 @@ final class PeerLink: ChannelInboundHandler {
         context.close(promise: nil)
     }
 
-    /// The other end may have another certificate than the node has that was meant.
+    /// Rejects the peer's certificate. Pending output is discarded, because the remote end may not be the intended
+    /// node.
     private func refuse(_ reason: String) {
         self.shell.notice(
             "rejected the certificate of a peer", about: self.address, ["reason": "\(reason)"], level: .warning)
@@ -158,7 +160,7 @@ final class PeerLink: ChannelInboundHandler {
         self.close()
     }
 
-    /// The first reason is the cause; the end of the connection only follows from it.
+    /// Records only the first failure, which is the cause. The closing of the connection is just its consequence.
     private func explain(_ kind: LinkFault.Kind, _ reason: String) {
         if !self.isExplained { self.shell.noteFault(at: self.address, kind, reason) }
         self.isExplained = true
@@ -228,7 +230,7 @@ final class PeerLink: ChannelInboundHandler {
         self.shell.linkOpened(self, to: node)
     }
 
-    /// Drops what this link has or keeps for a node other than `peers`, and closes it if it is open to such a node.
+    /// Drops the buffered messages and closes the link, unless they belong to one of `peers`.
     func disconnect(unlessTo peers: [NodeID]) {
         if let node = self.early.node, !peers.contains(node) {
             self.dropEarly()
@@ -252,7 +254,7 @@ final class PeerLink: ChannelInboundHandler {
 
     // MARK: - Output
 
-    /// Keeps a message for `node` until that has welcomed this link; false when it was dropped.
+    /// Buffers a message for `node` until the handshake completes. Returns false if the message was dropped.
     func buffer(_ message: PeerMessage, for node: NodeID) -> Bool {
         switch self.phase {
         case .dialling, .handshake: break
@@ -261,7 +263,7 @@ final class PeerLink: ChannelInboundHandler {
         guard self.early.node == nil || self.early.node == node,
             self.early.messages.readableBytes < Self.earlyBytesMax
         else { return false }
-        // Which version the peer speaks is not known yet.
+        // The peer's protocol version is not known yet, so use the oldest format.
         guard let message = message.downgraded(to: .first) else { return false }
         guard (try? FrameEncoder.encode(message, into: &self.early.messages)) != nil else { return false }
         self.early.node = node
@@ -269,7 +271,7 @@ final class PeerLink: ChannelInboundHandler {
         return true
     }
 
-    /// Somebody else may answer at the address by now, who gets nothing of it.
+    /// Sends the buffered messages, or drops them if a different node has answered at the address.
     private func releaseEarly(to node: NodeID) {
         if self.early.node == node {
             self.output.bytes.writeBuffer(&self.early.messages)
@@ -315,7 +317,7 @@ final class PeerLink: ChannelInboundHandler {
         return self.speak(message)
     }
 
-    /// The link is full. Short messages have some more room, so that long ones cannot keep them out.
+    /// Sends a short message on a full link. Short messages have extra room, so that long ones cannot starve them.
     private func squeeze(_ message: PeerMessage) -> Bool {
         guard message.isShort, self.squeezedBytes < self.outputMost / 8 else { return false }
         let before = self.output.bytes.readableBytes
@@ -323,7 +325,7 @@ final class PeerLink: ChannelInboundHandler {
         return self.speak(message)
     }
 
-    /// Whether long values wait. Then so much is to be written that `onWritten` is certain to follow.
+    /// Whether long values must wait. If so, enough output is pending that `onWritten` is certain to be called.
     private var isBusy: Bool { self.countedBytes + self.output.bytes.readableBytes >= 16 * ConnectionOutput.lookBytes }
 
     private func onWritten() {
@@ -364,7 +366,7 @@ final class PeerLink: ChannelInboundHandler {
         }
     }
 
-    /// Writes what this turn produced.
+    /// Writes the output of this turn of the event loop.
     func flush() {
         guard let context = self.context, var rest = self.output.takeRest() else { return }
         self.shell.counters.sentBytes &+= UInt64(rest.readableBytes)
@@ -377,7 +379,7 @@ final class PeerLink: ChannelInboundHandler {
         self.output.reuse(&rest, upTo: 1 << 20)
     }
 
-    /// Tells the shell what the peer has not taken yet; what is less than a look is worth counts as nothing.
+    /// Charges the unsent bytes to the memory budget. Less than `lookBytes` counts as zero.
     private func countMemory() {
         let pending = self.context?.pendingBytes ?? 0
         let bytes = pending < ConnectionOutput.lookBytes ? 0 : pending
@@ -387,13 +389,13 @@ final class PeerLink: ChannelInboundHandler {
 
     // MARK: - End
 
-    /// Closes after what is already to be written.
+    /// Closes the link after writing the buffered output.
     func close() {
         self.flush()
         if let context = self.context { context.close(promise: nil) } else { self.end() }
     }
 
-    /// Forgets the link; harmless when it is forgotten already.
+    /// Releases the link's resources and unregisters it from the shell. It is idempotent.
     func end() {
         let phase = self.phase
         self.phase = .closed

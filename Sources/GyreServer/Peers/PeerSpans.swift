@@ -4,15 +4,15 @@ import GyreRedis
 import GyreTracing
 import Tracing
 
-/// The spans of what nodes ask each other on behalf of traced requests. Confined to the shell's loop.
+/// The spans of the requests that nodes send each other for traced operations. Confined to the shell's loop.
 ///
-/// A question that leaves is a client span and ends with its answer; one that arrives is a server span and ends when this node answers
-/// it. What nobody answers is ended, as an error, when the link is lost or after `lifetimeMax`. Bounded: above `openMax` open spans a
-/// further question travels under the span of its operation.
+/// An outgoing request is a client span, which ends when the reply arrives. An incoming request is a server span, which
+/// ends when this node replies. An unanswered span ends with an error when the link is lost, or after `lifetimeMax`.
+/// Once `openMax` spans are open, further requests are sent under the span of their operation.
 final class PeerSpans {
-    /// Open spans of each direction, at most.
+    /// The maximum number of open spans in each direction.
     static let openMax = 4_096
-    /// The longest life of a span; longer than any deadline.
+    /// The maximum duration of a span, which exceeds every request deadline.
     static let lifetimeMax = TimeSpan.seconds(61)
 
     private struct Key: Hashable {
@@ -31,17 +31,18 @@ final class PeerSpans {
 
     init(_ tracer: FileTracer) { self.tracer = tracer }
 
-    /// A span of this node's work for one request; `trace` is of the request.
+    /// Starts a span for this node's work on the request that carries `trace`.
     func begin(_ operation: OperationKind, _ trace: TraceContext) -> FileSpan {
         self.tracer.startSpan(operation.name, context: InstrumentationContext(trace), ofKind: .internal)
     }
 
-    /// What is sent to `node` in place of `message`: a question with a span of its own around it.
+    /// Returns the message to send to `node`. A traced request gets its own client span, and a reply ends its server
+    /// span.
     func onSend(_ message: PeerMessage, to node: NodeID, at now: Instant) -> PeerMessage {
         switch message {
         case .traced(let trace, let question):
             guard let tag = question.tracedTag else { return message }
-            // A question that is asked once more is part of the first attempt's span.
+            // A retry belongs to the span of the first attempt.
             if let entry = self.asked[Key(node: node, tag: tag)] { return .traced(entry.span.trace, question) }
             guard self.asked.count < Self.openMax else { return message }
             let span = self.tracer.startSpan(
@@ -57,7 +58,8 @@ final class PeerSpans {
         return message
     }
 
-    /// What `node` said, with the span of this node's own work in place of the one that asked.
+    /// Returns the message to deliver from `node`. A traced request gets its own server span, and a reply ends its
+    /// client span.
     func onReceive(_ message: PeerMessage, from node: NodeID, at now: Instant) -> PeerMessage {
         switch message {
         case .traced(let trace, let question):
@@ -77,26 +79,26 @@ final class PeerSpans {
         return message
     }
 
-    /// `node` was lost: it answers nothing that it was asked.
+    /// Ends all spans that involve `node`, because the link to it was lost.
     func onLost(_ node: NodeID) {
         self.asked = Self.ending(self.asked, "the connection was lost") { key, _ in key.node == node }
         self.served = Self.ending(self.served, "the connection was lost") { key, _ in key.node == node }
     }
 
-    /// Ends what has waited longer than anything may.
+    /// Ends the spans that are older than `lifetimeMax`.
     func expire(at now: Instant) {
         func isOld(_ key: Key, _ entry: Entry) -> Bool { now.since(entry.began) > Self.lifetimeMax }
         self.asked = Self.ending(self.asked, "no response received", isOld)
         self.served = Self.ending(self.served, "no response sent", isOld)
     }
 
-    /// Ends everything: nothing is sent any more.
+    /// Ends all spans, because the node has stopped.
     func close() {
         self.asked = Self.ending(self.asked, "the node stopped") { _, _ in true }
         self.served = Self.ending(self.served, "the node stopped") { _, _ in true }
     }
 
-    // MARK: - Ends
+    // MARK: - Ending spans
 
     private func end(_ open: inout [Key: Entry], _ node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome) {
         guard !open.isEmpty, let entry = open.removeValue(forKey: Key(node: node, tag: tag)) else { return }
@@ -149,7 +151,7 @@ final class PeerSpans {
 }
 
 extension FileSpan {
-    /// Ends the span of a request with its answer and the quorum's arithmetic.
+    /// Ends the span of a request, recording its outcome and the received and required acknowledgments.
     func end(with response: ClientResponse) {
         let outcome = OutcomeLabel.of(response)
         self.attributes["gyre.outcome"] = outcome.name

@@ -2,14 +2,15 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// Long values that a peer has asked for on behalf of its clients, while the link to it is busy.
+/// Long values in replies to forwarded reads, which wait here while the link to the peer is busy.
 ///
-/// A node reads them far faster than a network takes them. In the link's own queue they would hold up all else and soon fill it. Other messages
-/// may overtake them, since they answer a client and change no replica. A value inside the link.
+/// A node reads values far faster than the network sends them. In the link's own queue, they would delay all other
+/// messages and soon fill it. Other messages may overtake them, because they only answer a client and change no
+/// replica.
 struct WaitingValues {
-    /// Shorter ones never wait.
+    /// Shorter values never wait.
     static let bytesLeast = 2 << 10
-    /// Nothing more is let in behind one that has waited so long.
+    /// New values are refused once the oldest has waited this long.
     private static let waitMost = TimeSpan.seconds(2)
 
     private var values = CircularBuffer<(tag: UInt64, record: ByteBuffer, since: Instant)>(initialCapacity: 1)
@@ -17,12 +18,12 @@ struct WaitingValues {
     private let memory: MemoryBudget
     private let bytesGranted: Int
 
-    /// They count in `memory`. More than `bytesGranted` wait only while half of that is left.
+    /// The values are charged to `memory`. More than `bytesGranted` may wait only while half of that budget is free.
     init(_ memory: MemoryBudget, bytesGranted: Int) { (self.memory, self.bytesGranted) = (memory, bytesGranted) }
 
     var isEmpty: Bool { self.values.isEmpty }
 
-    /// False when there is no room for it.
+    /// Returns false if there is no room for the value.
     mutating func append(_ record: ByteBuffer, tag: UInt64, at now: Instant) -> Bool {
         guard self.bytes < self.bytesGranted || self.memory.left > self.memory.most / 2,
             now.since(self.values.first?.since ?? now) < Self.waitMost
@@ -33,7 +34,7 @@ struct WaitingValues {
         return true
     }
 
-    /// Takes out the one that has waited longest.
+    /// Removes the oldest value and returns it as a reply.
     mutating func next() -> PeerMessage? {
         guard let (tag, record, _) = self.values.popFirst() else { return nil }
         self.bytes -= record.readableBytes

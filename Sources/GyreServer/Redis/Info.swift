@@ -4,27 +4,29 @@ import GyreNode
 import GyreRedis
 import NIOCore
 
-/// What `INFO` tells: this node and its connections, in the lines by which clients of Redis decide whether and how to use a server.
+/// Builds the reply to `INFO`. It describes this node and its connections, in the fields that Redis clients use to
+/// decide whether and how to use a server.
 struct Info {
-    /// In the order in which they are shown.
+    /// The sections, in output order.
     private enum Section: String, CaseIterable {
         case server, clients, memory, persistence, stats, replication, cpu
         case commandstats, errorstats, latencystats, cluster, keyspace
 
-        /// Whether `INFO` shows it without being asked.
+        /// Whether `INFO` without arguments includes the section.
         var isDefault: Bool { self != .commandstats && self != .latencystats }
     }
 
-    /// Words for all sections.
+    /// The arguments that select all sections.
     private static let everything: Set<String> = ["all", "everything"]
-    /// The longest name of a section; a longer word names none.
+    /// No section has a longer name.
     private static let nameBytesMax = 16
 
     let shell: NodeShell
-    /// Where Redis clients are served.
+    /// The port of the Redis listener.
     let port: Int
 
-    /// The sections that `names` name in any case, the default ones for none; a name that means nothing adds nothing.
+    /// The text of the sections in `names`, or of the default sections if it is empty. Names are case-insensitive, and
+    /// unknown ones are ignored.
     func text(_ names: [ByteBuffer], for user: User) -> String {
         let wanted = Set(
             names.map { String(decoding: $0.readableBytesView.prefix(Self.nameBytesMax), as: UTF8.self).lowercased() })
@@ -45,7 +47,7 @@ struct Info {
         case .clients: return self.clients
         case .memory: return self.memory
         case .persistence:
-            // A write that fails ends the process, so that whoever reads this finds none.
+            // The write status is always `ok`, because a failed write terminates the process.
             let loading = self.shell.servesClients ? ["loading:0"] : ["loading:1", "loading_eta_seconds:1"]
             return loading + [
                 "rdb_changes_since_last_save:0", "rdb_bgsave_in_progress:0", "rdb_last_bgsave_status:ok",
@@ -68,10 +70,10 @@ struct Info {
         }
     }
 
-    /// What this node has of each database from which nothing is hidden from the user.
+    /// This node's key counts for each database that the user may see in full.
     private func keyspace(for user: User) -> [String] {
         let found = self.shell.withNode { $0.sumUsage() }
-        // A part of the keys would look like a loss.
+        // A partial count would look like data loss.
         guard found.uncounted == 0 else { return ["gyre_partitions_uncounted:\(found.uncounted)"] }
         return Database.buckets.enumerated().compactMap { number, bucket in
             guard let usage = found.buckets[bucket], usage.keys > 0, user.seesAll(of: bucket) else { return nil }
@@ -114,7 +116,7 @@ struct Info {
 
     private var memory: [String] {
         let used = ProcessFigures.residentBytes
-        // The system counts the most that was ever in use in KiB.
+        // `ru_maxrss` is in KiB.
         let peak = max(used, UInt64(clamping: ProcessFigures.usage.ru_maxrss) << 10)
         return [
             "used_memory:\(used)", "used_memory_human:\(Self.short(used))", "used_memory_rss:\(used)",
@@ -144,7 +146,7 @@ struct Info {
         return .ok
     }
 
-    /// Bytes as Redis shortens them for people, such as `6.87M`.
+    /// Formats a size in the human-readable style of Redis, such as `6.87M`.
     private static func short(_ bytes: UInt64) -> String {
         let units: [(Character, UInt64)] = [("G", 1 << 30), ("M", 1 << 20), ("K", 1 << 10)]
         guard let (letter, size) = units.first(where: { bytes >= $0.1 }) else { return "\(bytes)B" }
@@ -159,7 +161,7 @@ struct Info {
 
     // MARK: - Settings
 
-    /// The settings of Redis that clients look at before they work with a server, and what comes nearest to them here.
+    /// The Redis settings that clients check before they use a server, with Gyre's closest equivalents.
     private var settings: [(name: String, value: String)] {
         let limits = self.shell.limits
         let slowLog = self.shell.redis.slowLog

@@ -1,40 +1,43 @@
 import GyreBase
 import NIOCore
 
-/// Reads long commands in steps while short ones come. Confined to the shell's loop.
+/// Throttles the reading of long commands while short commands are arriving. Confined to the shell's loop.
 ///
 /// Otherwise, 32 clients that start long commands together would block the event loop for 30 ms per iteration. The
 /// native protocol is not throttled, because small requests follow large ones on the same connection.
 final class LongCommands {
-    /// So much of a command is read at once, and then so much of all of them together in each step.
+    /// The bytes of each command that are read without throttling. It is also the budget per step for all long commands
+    /// together.
     static let stepBytes = 256 << 10
     private static let step = TimeSpan.milliseconds(1)
-    /// So long after a short command others are likely to follow.
+    /// Throttling stays active for this long after a short command, because more are likely to follow.
     private static let sharedFor = TimeSpan.milliseconds(10)
 
-    /// Where they go on that take long to run.
+    /// Schedules the continuation of commands that take long to run.
     let turns: Turns
     private unowned let shell: NodeShell
     private var sharedUntil = Instant.start
     private var stepEnds = Instant.start
     private var bytesLeft = 0
-    /// Who is read next; a step is due while anybody is here.
+    /// The paused connections, in the order in which they resume. While this is not empty, a step is scheduled.
     private var line = CircularBuffer<RedisConnection>()
 
     init(_ shell: NodeShell) { (self.shell, self.turns) = (shell, Turns(shell)) }
 
-    /// Whole commands have come in one piece.
+    /// Records that complete commands arrived in a single read.
     func noteShort() { self.sharedUntil = self.shell.now.instant.advanced(by: Self.sharedFor) }
 
-    /// More of a long command has come. Where that was enough for now, its connection is not read until its turn.
+    /// Records that more of a long command has arrived. If that exhausts the step's budget, the connection pauses until
+    /// its turn.
     func note(_ bytes: Int, from connection: RedisConnection) {
         let now = self.shell.now.instant
         guard now < self.sharedUntil else { return }
-        // While any wait, the next step is theirs: or senders that never use one up would keep them out.
+        // The next step belongs to the paused connections. Otherwise senders that never exhaust a step would starve
+        // them.
         if now >= self.stepEnds, self.line.isEmpty { self.beginStep() }
         self.bytesLeft -= bytes
         guard self.bytesLeft <= 0 else { return }
-        // From its end: reading into new memory can take longer than a step.
+        // Time the step from the end of the read, because reading into new memory can take longer than a step.
         self.stepEnds = now.advanced(by: Self.step)
         connection.waitsForTurn = true
         connection.pauseReading()

@@ -4,7 +4,7 @@ import NIOCore
 import Synchronization
 
 extension NodeShell {
-    /// One job at a time, since each may take hundreds of MiB.
+    /// Runs one job at a time, because each may use hundreds of MiB.
     private static let aside = DispatchQueue(label: "gyre.collections")
     /// Frames have a queue of their own, because a job on a collection can take seconds.
     private static let frames = DispatchQueue(label: "gyre.frames")
@@ -18,7 +18,7 @@ extension NodeShell {
         Self.aside.async { done.succeed(work()) }
     }
 
-    /// Encodes a long frame on another thread. `convertsRecords` says that this is more work than a checksum.
+    /// Encodes a long frame on another thread. Set `convertsRecords` if this involves more work than a checksum.
     func encodeAside(
         convertsRecords: Bool = false, _ encode: @escaping @Sendable () throws -> FrameParts
     ) -> EventLoopFuture<FrameParts> {
@@ -30,11 +30,11 @@ extension NodeShell {
 
     func freeAside(_ value: some Sendable) {
         let last = Mutex(Optional(value))
-        // Only when the caller has let go of it.
+        // Go through the loop first, so that the caller has released its reference.
         self.loop.execute { Self.aside.async { last.withLock { $0 = nil } } }
     }
 
-    /// Waits for the jobs that were handed in, whose results need the loop.
+    /// Waits for the submitted jobs, which need the loop to deliver their results.
     static func finishAside() async {
         for queue in [self.aside, self.frames] {
             await withCheckedContinuation { continuation in queue.async { continuation.resume() } }

@@ -9,7 +9,7 @@ import GyreRing
 import Logging
 import NIOCore
 
-/// The world of the Redis layer in the server.
+/// The server's implementation of the services that the Redis layer needs.
 extension NodeShell: RedisHost {
     var instant: Instant { self.now.instant }
     var nodeID: NodeID { self.identity.node }

@@ -5,11 +5,11 @@ import GyreRedis
 import GyreSecurity
 import NIOCore
 
-/// `ACL`: users as Redis shows and changes them.
+/// The `ACL` command, which shows and changes users.
 extension RedisConnection {
-    /// Answers one `ACL` command, now or when the node has done it.
+    /// Runs one `ACL` command. The reply may be asynchronous.
     func carryOut(acl words: [ByteBuffer]) {
-        // What follows a change of users in a pipeline counts on it.
+        // Later commands in the pipeline may depend on a change of users, so they must wait for it.
         let isChange = words.first.map { Keyword($0) == "SETUSER" || Keyword($0) == "DELUSER" } ?? false
         let done = self.client.replyLater(pausesClient: isChange)
         do throws(ReplyError) { try self.answer(acl: words, done) } catch { done(.error(error.text)) }
@@ -51,7 +51,7 @@ extension RedisConnection {
         }
     }
 
-    /// Refuses whoever may not administer the cluster.
+    /// Throws unless the client may administer the cluster.
     func needAdministrator(_ operation: String) throws(ReplyError) {
         guard self.shell.accessMode(for: self.access.requester) == .on,
             let reason = self.access.allowance.objection(to: .everywhere(.admin))
@@ -60,7 +60,7 @@ extension RedisConnection {
         throw ReplyError("NOPERM \(reason)")
     }
 
-    // MARK: - What is shown
+    // MARK: - Showing users
 
     private static func rules(of rights: UserRights?) -> String {
         guard let rights else { return "off" }
@@ -76,7 +76,7 @@ extension RedisConnection {
         let (keys, channels, commands) = RedisRules.shown(rights)
         return .map([
             (.text("flags"), .array([.text(rights.isEnabled ? "on" : "off")])),
-            // What a secret is recognised by is nobody's business.
+            // The hashes of secrets are never shown.
             (.text("passwords"), .array(rights.secrets.map { _ in .text("(hidden)") })),
             (.text("commands"), .text(commands)), (.text("keys"), .text(keys)),
             (.text("channels"), .text(channels)), (.text("selectors"), .array([])),
@@ -96,7 +96,8 @@ extension RedisConnection {
         return objection.map { .text($0.reason) } ?? .ok
     }
 
-    /// `ACL LOG [count | RESET]`, which is the audit log where there is one; here is only how much there was.
+    /// `ACL LOG [count | RESET]`. It lists only this node's recent denials. The audit log, if enabled, has the full
+    /// record.
     private func showLog(_ words: [ByteBuffer], _ done: @escaping (Reply) -> Void) throws(ReplyError) {
         try self.needAdministrator("acl log")
         if words.count == 2, String(buffer: words[1]).uppercased() == "RESET" {
@@ -122,7 +123,7 @@ extension RedisConnection {
         ])
     }
 
-    // MARK: - What is changed
+    // MARK: - Changing users
 
     private func setUser(_ words: [ByteBuffer], _ done: @escaping (Reply) -> Void) throws(ReplyError) {
         try self.needAdministrator("acl setuser")
@@ -149,7 +150,8 @@ extension RedisConnection {
         }
     }
 
-    /// Hashing takes a while, so both users are looked at again: the one who asks, and the one who is changed.
+    /// Applies `ACL SETUSER` after hashing. Hashing is slow, so the requesting user and the target user are both
+    /// checked again.
     private func set(
         _ name: UserName, _ words: [ByteBuffer], _ stored: [StoredSecret],
         _ matches: [ByteBuffer: [StoredSecret]], _ done: @escaping (Reply) -> Void
@@ -180,7 +182,7 @@ extension RedisConnection {
         }
     }
 
-    /// Has the node change a user, once that is in the audit log; `then` gets the error, if there is one.
+    /// Writes the change to the audit log and then asks the node to apply it. `then` receives the error, if any.
     private func change(_ name: UserName, _ changes: [UserChange], isNew: Bool, then: @escaping (Reply?) -> Void) {
         let request = AdminRequest.access(.change(name, changes, mustBeNew: isNew))
         let shell = self.shell

@@ -6,12 +6,12 @@ import GyreSecurity
 import Logging
 import NIOCore
 
-/// Who asks, and what it may do.
+/// Authentication and authorization of Redis clients.
 extension RedisConnection {
-    /// What is known of the client where something is logged.
+    /// The client's listener and address, for logging.
     var origin: AccessOrigin { AccessOrigin(listener: "resp", address: self.remote) }
 
-    /// Why a command is refused; nil if it is not. Notes it where that is wanted.
+    /// The error reply if the command is denied, or nil if it is allowed. It also logs the command if required.
     func refusal(of command: Command, _ arguments: Arguments) -> Reply? {
         let database = self.client.state.queue?.bucket ?? self.client.state.bucket
         if self.shell.audit == nil {
@@ -36,10 +36,10 @@ extension RedisConnection {
 
     // MARK: - Login
 
-    /// Asks as somebody else from now on.
+    /// Switches the connection to the identity `requester`.
     func become(_ requester: Requester) {
         self.access.become(requester, self.shell.accessSnapshot)
-        // Work that waits may outlive the connection, and the next login.
+        // The closures capture copies, because pending work may outlive the connection or the current login.
         let (shell, address) = (self.shell, self.context?.remoteAddress)
         self.client.user = User(
             requester.user,
@@ -55,7 +55,7 @@ extension RedisConnection {
             })
     }
 
-    /// Checks a secret, and answers when that is done; what comes behind it in the pipeline waits.
+    /// Checks a secret and replies asynchronously. Later commands in the pipeline wait for the result.
     func logIn(_ login: Login) {
         let done = self.client.replyLater(version: login.version, pausesClient: true)
         let bound = NIOLoopBound((connection: self, done: done, login: login), eventLoop: self.shell.loop)
@@ -70,7 +70,8 @@ extension RedisConnection {
         case .user(let name): self.become(.user(name))
         case .busy: return .error("ERR too many authentication attempts are in progress; try again")
         case .wrong:
-            // As long as nobody has to log in, the user that every client of Redis takes for granted needs no password.
+            // While authentication is not required, the Redis `default` user needs no password unless it has been
+            // created.
             guard self.shell.access.mode != .on, login.user == Login.standardUser, !self.hasStandardUser else {
                 return .error("WRONGPASS invalid username-password pair or user is disabled.")
             }
@@ -86,7 +87,7 @@ extension RedisConnection {
 }
 
 extension NodeShell {
-    /// Why a command is refused; nil if it is not. Either is logged where that is wanted.
+    /// The error reply if the command is denied, or nil if it is allowed. Both outcomes are logged if required.
     fileprivate func refusal(
         of command: Command, _ arguments: Arguments, in database: ByteBuffer, from access: ConnectionAccess,
         _ origin: @autoclosure () -> AccessOrigin

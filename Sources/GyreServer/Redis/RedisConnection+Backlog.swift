@@ -33,13 +33,15 @@ extension RedisConnection {
     /// Counts whole mebibytes, so that a trickle of input cannot keep a backlog in memory indefinitely.
     var inputProgress: Int { self.overflow == nil ? self.receivedBytes >> 20 : 0 }
 
-    /// Whether its commands may stay paused until the client reads. Other pauses end without the client's help.
+    /// Whether the connection may stay paused until the client reads its replies. Other pauses end without the client's
+    /// help.
     private var isBlockedByReplies: Bool {
         guard self.isReadingPaused, !self.isClosing, self.waitsForReader else { return false }
         return !self.isWritable || self.client.isPaused || self.isAnswered && !self.waitsForTurn
     }
 
-    /// Backlogs leave a quarter of the memory free. Each of them also leaves as much for other clients as it takes.
+    /// The limit of this connection's backlog. Backlogs leave a quarter of the memory free, and each also leaves as
+    /// much for other clients as it uses.
     private var backlogBytesMax: Int {
         max(Reservation.freeBytes, self.shell.memory.left - self.shell.memory.most / 4)
     }

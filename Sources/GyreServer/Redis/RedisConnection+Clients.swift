@@ -4,7 +4,7 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// What clients ask about each other.
+/// The `CLIENT` subcommands that inspect or affect connections.
 extension RedisConnection {
     /// `CLIENT INFO`, `LIST`, `KILL` and `UNBLOCK`.
     func reply(aboutClients arguments: Arguments) throws(ReplyError) -> Reply? {
@@ -62,7 +62,8 @@ extension RedisConnection {
 
     private var address: String { self.context?.remoteAddress?.text ?? "" }
 
-    /// The client in the fields of Redis 7.4, all of which libraries count on. Those that mean nothing here are 0 or -1.
+    /// The client's line in `CLIENT LIST`. It has all fields of Redis 7.4, because libraries rely on them. Fields that
+    /// do not apply are 0 or -1.
     private var line: String {
         let (client, state, now) = (self.client, self.client.state, self.shell.now.instant)
         let (channels, patterns, shards) = client.subscriptionCounts
@@ -99,7 +100,7 @@ extension RedisConnection {
         return .integer(1)
     }
 
-    /// An address, or filters with their values.
+    /// `CLIENT KILL`, with either an address or pairs of filter and value.
     private func kill(_ all: [RedisConnection], _ arguments: Arguments) throws(ReplyError) -> Reply? {
         var found = all
         var skipsCaller = arguments.count > 3

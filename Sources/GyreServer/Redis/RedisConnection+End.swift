@@ -4,13 +4,13 @@ import GyreRedis
 import Logging
 import NIOCore
 
-/// Commands that are not whole, and the end.
+/// Handling incomplete commands, and closing the connection.
 extension RedisConnection {
-    /// Bytes of commands that are not whole or not begun up to which nothing is charged; enough for ordinary ones.
+    /// Buffered input up to this size is not charged to the memory budget. It is enough for ordinary commands.
     private static let commandBytesFree = 64 << 10
 
-    /// Charges what the parser holds; a client whose command does not fit is told so, and its connection ends. What waits until it is read
-    /// again grows no more, and stays.
+    /// Charges the parser's buffer to the memory budget. If a command does not fit, the client gets an error and is
+    /// disconnected. A paused connection is exempt, because its buffer does not grow.
     func chargeCommands() {
         let (buffered, before) = (self.parser.bufferedBytes, self.unparsed.bytes)
         let bytes = buffered > Self.commandBytesFree ? buffered + self.parser.indexBytes : 0
@@ -23,7 +23,7 @@ extension RedisConnection {
         self.endAfterReplies()
     }
 
-    /// So many bytes have come, and the commands that they made whole are begun.
+    /// Reports received bytes to `LongCommands`, after the commands that they completed have been started.
     func noteInput(_ bytes: Int, beginsCommand: Bool) {
         let buffered = self.parser.bufferedBytes
         if buffered == 0, beginsCommand {
@@ -33,14 +33,14 @@ extension RedisConnection {
         }
     }
 
-    /// Closes the connection when its client does not end the command that it has begun.
+    /// Closes the connection if the client stalls in the middle of a command.
     func watchCommand() {
         guard self.parser.bufferedBytes > 0, let context = self.context else { return }
         let watch = self.commandWatch ?? StallWatch()
         self.commandWatch = watch
         guard !watch.isLooking else { return }
         watch.begin(on: context.eventLoop, span: self.shell.limits.respCommandTimeout) { [weak self] in
-            // While it is not read the client has no part in what happens.
+            // The client is not at fault while the node has paused reading.
             guard let self, !self.isClosing, !self.isReadingPaused, self.parser.bufferedBytes > 0 else { return nil }
             return self.receivedBytes
         } onStall: { [weak self] in
@@ -51,7 +51,7 @@ extension RedisConnection {
 
     // MARK: - End
 
-    /// Reads no more, and closes when everything that was asked is answered.
+    /// Stops reading, and closes the connection once all pending commands are answered.
     func endAfterReplies() {
         self.isClosing = true
         self.parser = CommandParser(limits: self.shell.limits.resp)
@@ -61,8 +61,8 @@ extension RedisConnection {
         self.client.leave()
     }
 
-    /// Ends the connection of a browser: a web page anywhere can make its visitors' browsers send lines of its choice here, in the
-    /// body of a request. What its head led to is answered, and no further line is read.
+    /// Closes a connection that sent an HTTP request. Any web page can make a browser send commands to this port in a
+    /// request body. The lines before this point are answered, and no further line is read.
     func refuseBrowser() {
         self.shell.counters.framesRejected += 1
         self.shell.notice(
@@ -70,7 +70,7 @@ extension RedisConnection {
         self.endAfterReplies()
     }
 
-    /// Ends the connection of a client whose bytes make no sense.
+    /// Replies with a protocol error and closes the connection.
     func refuseBytes(_ reason: String) {
         self.shell.counters.framesRejected += 1
         self.client.reply(.error("ERR Protocol error: \(reason)"))

@@ -13,19 +13,19 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Its place among the callers of the shell.
+    /// The ID in the shell's `ConnectionTable`.
     let id: UInt64
     let shell: NodeShell
     private let number: UInt64
     private(set) lazy var client = Client(number: self.number, of: self.shell.redis, over: self)
     private(set) var openedAt = Instant.start
-    /// Who asks.
+    /// The identity and permissions of the client.
     var access = ConnectionAccess()
-    /// Who the client is by its certificate.
+    /// The identity that the client's certificate grants.
     private(set) var certified = Requester.unknown
-    /// Whether the connection is encrypted, and whose certificate was shown.
+    /// Whether the connection is encrypted, and the certificate that the client presented.
     private(set) var security = ConnectionSecurity(isEncrypted: false)
-    /// Whether it stands in the line of `LongCommands` or of `Turns`.
+    /// Whether the connection is queued in `LongCommands` or `Turns`.
     var waitsForTurn = false
     var parser: CommandParser
     private(set) var context: ChannelHandlerContext?
@@ -39,21 +39,22 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     var backlog: InputBacklog
     var backlogWatch: StallWatch?
     var overflow: Overflow?
-    /// For commands that are not whole or not begun.
+    /// The memory that is charged for commands that are incomplete or have not started.
     var unparsed: Reservation
-    /// Bytes that came from the client.
+    /// The total bytes received from the client.
     private(set) var receivedBytes = 0
     var commandWatch: StallWatch?
-    /// Whether nothing more is read, since the client has no more to say or the node stops.
+    /// Whether input has ended, because the client closed its sending side or the node is stopping.
     private var isInputClosed = false
-    /// What the channel says, kept here since every command asks for it.
+    /// The channel's writability, cached because every command checks it.
     private(set) var isWritable = false
     var countedBytes = 0 { didSet { self.client.unreadBytes = self.countedBytes } }
     private var farewell: Scheduled<Void>?
     var outputWatch: StallWatch?
 
     static let idleOutputBytesMax = 4 << 10
-    /// Bytes that a subscriber may be behind; then its connection ends, as it would only get further behind.
+    /// The maximum unread bytes of a subscriber. Beyond this it is disconnected, because it would only fall further
+    /// behind.
     private static let behindBytesMax = 32 << 20
     private static let get = CommandTable.find("GET")
     private static let overloaded = {
@@ -146,7 +147,8 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// The client has no more to say; what it asked before is answered, within bounds, as it may be gone altogether.
+    /// Handles the end of input. Pending commands are still answered, but only until a timeout, because the client may
+    /// be gone.
     private func onInputClosed(_ context: ChannelHandlerContext) {
         self.isInputClosed = true
         if !self.isReadingPaused, !self.isClosing {
@@ -160,22 +162,22 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         }
     }
 
-    /// Answers what has arrived and closes, because the node stops.
+    /// Answers the commands that have arrived and closes the connection, because the node is stopping.
     func finish() {
         guard !self.isClosing, let context = self.context else { return }
         self.onInputClosed(context)
         self.client.hurry()
     }
 
-    /// Answers what has arrived and closes, because the node is degraded. A blocked command ends without a reply, so
-    /// that its client repeats it on another node.
+    /// Answers the commands that have arrived and closes the connection, because the node is degraded. A blocked
+    /// command ends without a reply, so that its client repeats it on another node.
     func dismiss() {
         guard !self.isClosing, let context = self.context else { return }
         self.client.leave()
         self.onInputClosed(context)
     }
 
-    /// Closes after what is already to be written.
+    /// Closes the connection after writing the buffered output.
     func close() {
         self.isClosing = true
         self.client.dropPending()
@@ -183,7 +185,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A reset or a broken pipe: the other side is gone, which is no news worth a line.
+        // A reset or a broken pipe means that the client is gone, which is not worth logging.
         context.close(promise: nil)
     }
 
@@ -201,12 +203,12 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         return client.requests.bytes < self.shell.limits.requestBytesPause && replyBytes < room
     }
 
-    /// Replies that wait for an earlier one are counted by the client.
+    /// This excludes replies that wait for an earlier reply, because `Client` accounts for them.
     var answerBytes: Int { self.output.bytes.readableBytes }
 
-    /// Begins the commands that are there, as far as there is room.
+    /// Starts the received commands for as long as the limits allow.
     func readOn() {
-        // What is begun now is charged by itself.
+        // Each command that starts is charged separately.
         self.unparsed.bytes = 0
         defer {
             self.client.endInput()
@@ -239,7 +241,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     private func runCommand() {
         let (client, name) = (self.client, self.parser.name)
         let command = CommandTable.find(name)
-        // What begins a line of every request over HTTP that a web page can cause without being asked for leave first.
+        // Every HTTP request that a web page can send without a CORS preflight has a line that begins like this.
         if command == nil, name == "POST" || name == "HOST:" { return self.refuseBrowser() }
         client.begin(command, at: self.shell.now.instant)
         if self.shell.sheds(behind: client.pendingCount), command?.permissions != nil { return self.shed(command) }
@@ -265,7 +267,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         self.client.shed(command)
     }
 
-    /// Replies to a `GET` for which nothing has to be waited for; false for any other.
+    /// Replies at once to a `GET` that needs neither the disk nor another node. Returns false otherwise.
     private func readAlone(_ command: Command) -> Bool {
         let (client, bucket) = (self.client, self.client.state.bucket)
         guard self.parser.count == 2, client.isIdle, self.shell.readsOne(in: bucket),
@@ -297,10 +299,11 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
 
     func writeOverloaded(times: Int) { self.note(self.output.append(Self.overloaded, times: times)) }
 
-    /// The flush at the end of the turn reads on, or closes.
+    /// Schedules a flush at the end of the turn, which resumes reading or closes the connection.
     func wake() { self.announceOutput() }
 
-    /// A message cannot wait or be refused, so without memory for it those subscribers go who have more than their share.
+    /// Whether a published message can be buffered. A message cannot be delayed or refused, so a subscriber that is too
+    /// far behind, or that exceeds its share when memory is short, is disconnected.
     func admits(_ message: Reply, behind bufferedBytes: Int) -> Bool {
         guard !self.isClosing, let context = self.context else { return false }
         let (memory, bytes) = (self.shell.memory, message.bytesExpected)

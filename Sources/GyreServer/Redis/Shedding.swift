@@ -1,15 +1,17 @@
 import GyreBase
 
-/// Which commands of Redis clients a node refuses because too many are under way. Pure value.
+/// Decides which Redis commands to refuse when too many operations are in flight.
 ///
-/// Answers keep the order of commands, so a refusal waits for all that was let in before it. A burst may fill the node; once it was full, it keeps
-/// its queue short for a spell. Spells end, since clients that ask again as soon as they are refused would never let the refusals cease.
+/// Replies keep the order of their commands, so a refusal waits for all commands that were admitted before it. A burst
+/// may fill the node to its limit. After that, a lower limit keeps the queue short for a period, called a spell. Spells
+/// have a fixed end, because clients that retry immediately would otherwise prolong them forever.
 struct Shedding {
-    /// In a spell this part of the node's limit counts.
+    /// During a spell, the node's limit is divided by this number.
     private static let share = 8
-    /// And only for connections with so many commands under way.
+    /// The lower limit applies only to connections with at least this many pending commands.
     private static let waitingLeast = 16
-    /// A spell ends when nothing was refused for so long, and is longer than the last if it begins as soon after that.
+    /// A spell ends early after this long without a refusal. A spell that begins within this time of a refusal is
+    /// longer than the previous one.
     private static let calm = TimeSpan.seconds(1)
     private static let spellMost = TimeSpan.seconds(30)
 
@@ -17,7 +19,7 @@ struct Shedding {
     private var endsAt = Instant.start
     private var calmAt = Instant.start
 
-    /// Whether to refuse a command behind `waiting` others of its connection.
+    /// Whether to refuse a command whose connection has `waiting` other commands pending.
     mutating func refuses(inFlight: Int, of most: Int, waiting: Int, at now: Instant) -> Bool {
         guard inFlight >= most / Self.share else { return false }
         if now >= min(self.endsAt, self.calmAt) {

@@ -1,16 +1,17 @@
 import GyreBase
 import NIOCore
 
-/// Work that has had its turn of the loop, and goes on when others have been served. All of it shares the next turns, so one client waits no longer
-/// for many of its kind than for one. Confined to the shell's loop.
+/// A queue of work that has used up its time slice on the loop, and continues after other clients have been served. All
+/// queued work shares the following slices, so many slow commands delay a client no more than one does. Confined to the
+/// shell's loop.
 final class Turns {
-    /// How long an event may have the loop, but for the step that it has begun.
+    /// How long one event may occupy the loop. A step that has already begun runs to completion.
     fileprivate static let span = TimeSpan.milliseconds(20)
-    /// The loop looks at its sockets only when no task is due.
+    /// The pause between slices. The loop polls its sockets only when no task is due.
     private static let pause = TimeAmount.milliseconds(1)
 
     private unowned let shell: NodeShell
-    /// A turn is due, or under way, while anything is here.
+    /// While this is not empty, a slice is scheduled or running.
     private var line = CircularBuffer<() -> Void>()
 
     init(_ shell: NodeShell) { self.shell = shell }
@@ -20,7 +21,8 @@ final class Turns {
         if self.line.count == 1 { self.runLater() }
     }
 
-    /// The pause begins behind the writes of this turn, which may take longer than it.
+    /// Schedules the next slice. The pause starts after this turn's writes, which may take longer than the pause
+    /// itself.
     private func runLater() {
         let (shell, loop) = (self.shell, self.shell.loop.assumeIsolated())
         loop.execute { loop.scheduleTask(in: Self.pause) { withExtendedLifetime(shell) { self.run() } } }

@@ -10,17 +10,17 @@ import GyreTLS
 import GyreWire
 import NIOCore
 
-/// What a shell keeps for regions.
+/// The shell's state for regions.
 struct ShellRegions {
     var links: [UInt64: RegionLink] = [:]
     var lastNumber: UInt64 = 0
-    /// The region of the first peer that had one, for a node without any.
+    /// For a node without a region, the region of the first peer that had one.
     var firstMet: String?
-    /// By region, the gauges and what its counter of bytes was last told.
+    /// The metrics of each remote region, and the byte total that was last published to its counter.
     var meters: [String: (gauges: [Gauge], sent: Counter, bytes: UInt64)] = [:]
 }
 
-/// Links to other regions, and keeping their nodes out of the own ring.
+/// Manages links to other regions, and keeps their nodes out of the local ring.
 extension NodeShell {
     var isLinked: Bool { self.node.isLinked }
 
@@ -52,7 +52,7 @@ extension NodeShell {
         }
     }
 
-    /// Why who says that it is a node of another region is not listened to; nil where it is.
+    /// Why a handshake that claims to come from another region is refused, or nil if it is accepted.
     func objection(toRegion hello: Hello, _ security: ConnectionSecurity) -> String? {
         guard hello.cluster == self.identity.cluster else {
             return
@@ -62,10 +62,11 @@ extension NodeShell {
         return self.objection(to: nil, security)
     }
 
-    /// The region that peers are told.
+    /// The region that this node reports to its peers.
     var memberRegion: String? { self.node.regionName.isEmpty ? self.regions.firstMet : self.node.regionName }
 
-    /// Why a node of that region is no peer. Each of two nodes says nothing to the other before it has checked that.
+    /// Why a node of `region` cannot be a peer, or nil if it can. Each node checks this before it sends the other any
+    /// message.
     func refusal(of node: NodeID, in region: String, at address: PeerAddress) -> SettingsRefusal? {
         self.regions.firstMet = self.memberRegion ?? region
         guard let local = self.memberRegion, local != region else { return nil }
@@ -73,7 +74,7 @@ extension NodeShell {
         return SettingsRefusal(address: address, region: region, yours: local)
     }
 
-    /// Wanted every second.
+    /// Checks the region links and updates their metrics. Call this once a second.
     func sampleRegions() {
         for link in self.regions.links.values { link.check() }
         let all = self.node.linkFigures

@@ -6,21 +6,22 @@ import GyreTLS
 import GyreWire
 import NIOCore
 
-/// A connection to a node of another region, whichever end has opened it. It checks the cluster's name and the certificate; all else is the node's.
+/// An inbound or outbound connection to a node of another region. It checks the cluster name and the certificate, and
+/// leaves all other decisions to the node.
 ///
 /// Confined to the shell's loop.
 final class RegionLink: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// With so many bytes unsent, published messages are dropped.
+    /// Published messages are dropped while more than this many bytes are unsent.
     private static let messageBytesMax = 16 << 20
 
     let number: UInt64
-    /// The address of the other end, if that end has opened the connection.
+    /// The remote address, if this is an inbound connection.
     private(set) var acceptedAddress: String?
     private let shell: NodeShell
-    /// Nil for one that was accepted, and is past its handshake.
+    /// The dialed address. Nil for an inbound connection, whose handshake is already complete.
     private let dialled: PeerAddress?
     private let deadline: Instant
     private var context: ChannelHandlerContext?
@@ -47,7 +48,8 @@ final class RegionLink: ChannelInboundHandler {
         self.shell.deliver(.link(.opened(self.number, dialled: nil)))
     }
 
-    // A host with several addresses is dialled on several channels at once; the first that opens is this link.
+    // A host with several addresses is dialed on several channels at once. Only the first that opens belongs to this
+    // link.
     func channelActive(context: ChannelHandlerContext) {
         guard self.context == nil, !self.isOver else { return context.close(promise: nil) }
         self.context = context
@@ -102,7 +104,7 @@ final class RegionLink: ChannelInboundHandler {
         }
     }
 
-    /// Wanted every second.
+    /// Closes the link if its certificate is not acceptable or its handshake has timed out. Call this once a second.
     func check() {
         if let reason = self.shell.objection(to: nil, self.security) { return self.end(reason) }
         if self.decoder.isInHandshake, self.shell.now.instant >= self.deadline { self.end("no response") }
@@ -134,7 +136,8 @@ final class RegionLink: ChannelInboundHandler {
         }
     }
 
-    /// Closes it, and tells the node once; the reason counts for a dial that has not been welcomed.
+    /// Closes the link and notifies the node once. `reason` is reported only for a dial whose handshake did not
+    /// complete.
     func end(_ reason: String = "") {
         guard !self.isOver else { return }
         self.isOver = true

@@ -7,9 +7,9 @@ import GyreRing
 import GyreSecurity
 import NIOCore
 
-/// Scripts, as the Redis layer asks for them.
+/// Runs scripts for the Redis layer.
 extension NodeShell {
-    /// The node for a script on another thread, which waits for what it asks of the loop.
+    /// Gives a script on another thread access to the node. Calls that need the loop block until it responds.
     ///
     /// `@unchecked Sendable`: `reserved` belongs to that thread until its sequence of scripts has ended.
     private final class World: ScriptWorld, @unchecked Sendable {
@@ -74,7 +74,7 @@ extension NodeShell {
 
     var runsScripts: Bool { self.limits.runsScripts }
 
-    /// What status says of scripts.
+    /// The status counters for scripts.
     var scriptCounters: [StatusReport.Counter] {
         self.runsScripts && !ScriptProcess.hasSeccomp ? [.init(name: "scripts_without_seccomp", value: 1)] : []
     }

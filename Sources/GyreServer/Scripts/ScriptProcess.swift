@@ -4,21 +4,21 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// One script process and the pipes to it; it is started when it is needed. Nothing that it says is trusted.
+/// One script process and its pipes. The process is started on demand, and its output is not trusted.
 ///
-/// `@unchecked Sendable`: one thread has it at a time.
+/// `@unchecked Sendable`: only one thread uses it at a time.
 final class ScriptProcess: @unchecked Sendable {
-    /// What the process has said.
+    /// A message from the process.
     struct Message {
         let kind: gyre_script_kind
         let value: UInt32
-        /// Its words, each behind its length.
+        /// The message's words, each preceded by its length.
         var words: ByteBuffer
     }
 
-    /// Why the process is of no more use.
+    /// Why the process can no longer be used.
     enum Trouble: Error {
-        /// It has ended, or says what makes no sense.
+        /// The process has exited or has sent an invalid message.
         case broken
         case cannotStart(String)
         case tooLong, tooLarge, killed
@@ -27,12 +27,13 @@ final class ScriptProcess: @unchecked Sendable {
 
     /// Whether script processes get a seccomp filter here.
     static let hasSeccomp = gyre_script_has_seccomp()
-    /// Limits are looked at so often.
+    /// The interval at which limits are checked.
     static let lookInterval = TimeAmount.milliseconds(20)
     private static let headBytes = MemoryLayout<gyre_script_head>.size
     private static let startSpan = TimeAmount.seconds(8)
 
-    /// Whose scripts it has run. It runs no other user's, whatever one of them may have made of it.
+    /// The user whose scripts the process has run. It never runs another user's, because a script may have compromised
+    /// it.
     private(set) var user: UserName?
     private var id: pid_t?
     private var (input, output): (Int32, Int32) = (-1, -1)
@@ -53,9 +54,10 @@ final class ScriptProcess: @unchecked Sendable {
         return .seconds(Int64(time.tv_sec)) + .nanoseconds(Int64(time.tv_nsec))
     }
 
-    /// Sees to it that a process runs, and is this user's alone.
+    /// Ensures that a process is running that only this user has used.
     func prepare(for user: UserName?) throws(Trouble) {
-        // An idle process has nothing to say. The system may have ended it for its memory.
+        // An idle process sends nothing, so any event means that it is unusable. The kernel may have killed it to free
+        // memory.
         var pipe = pollfd(fd: self.output, events: Int16(POLLIN), revents: 0)
         if user != self.user || poll(&pipe, 1, 0) != 0 { self.end() }
         self.user = user
@@ -79,7 +81,8 @@ final class ScriptProcess: @unchecked Sendable {
     /// Kills the process, if there is one.
     func end() {
         guard let id = self.id else { return }
-        // Where the node has inherited that SIGCHLD is ignored, the ID of a process that has ended may be another's by now.
+        // Check first: if the node inherited an ignored SIGCHLD, the PID of an exited process may already have been
+        // reused.
         if waitpid(id, nil, WNOHANG) == 0 {
             kill(id, SIGKILL)
             while waitpid(id, nil, 0) < 0, errno == EINTR {}
@@ -89,7 +92,8 @@ final class ScriptProcess: @unchecked Sendable {
         (self.id, self.input, self.output) = (nil, -1, -1)
     }
 
-    /// `fill` writes the `count` words. `look` is called while the process is waited for, and may give up.
+    /// Sends a message whose `count` words `fill` writes. `look` is called while waiting for the process, and may throw
+    /// to abort.
     func send(
         _ kind: gyre_script_kind, value: Int = 0, count: Int, look: () throws(Trouble) -> Void,
         fill: (inout ByteBuffer) -> Void
@@ -109,7 +113,7 @@ final class ScriptProcess: @unchecked Sendable {
         }
     }
 
-    /// The two sides take turns, so whatever comes belongs to one message.
+    /// Receives one message. The two sides alternate, so all available bytes belong to that message.
     func receive(look: () throws(Trouble) -> Void) throws(Trouble) -> Message {
         var count = 0
         while count < Self.headBytes { count += try self.read(into: .init(rebasing: self.scratch[count...]), look) }
@@ -141,7 +145,7 @@ final class ScriptProcess: @unchecked Sendable {
 }
 
 extension ScriptProcess.Message {
-    /// Takes the next word; `number` writes one that is a double.
+    /// Removes and returns the next word. `number` formats a word that is a double.
     mutating func next(number: (Double) -> ByteBuffer) throws(ScriptProcess.Trouble) -> ByteBuffer? {
         guard self.words.readableBytes > 0 else { return nil }
         guard let length = self.words.readInteger(endianness: .host, as: UInt32.self) else { throw .broken }

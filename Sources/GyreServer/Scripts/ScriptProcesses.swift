@@ -5,14 +5,16 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// The script processes of a node, and the threads that talk to them.
+/// The script processes of a node, and the threads that communicate with them.
 ///
-/// One more script may run than one user may run, so that no user keeps the others waiting. Sendable: a lock around all that changes.
+/// The total limit on running scripts is one higher than the limit per user, so that no user can block all others.
 ///
 /// A read-only script may wait for a lock, whose holder may be waiting for a process. One further process is therefore
 /// reserved for scripts that hold locks.
+///
+/// Sendable: a lock protects all mutable state.
 final class ScriptProcesses: Sendable {
-    /// Asks a script that runs to stop.
+    /// A flag that asks a running script to stop.
     final class Kill: Sendable {
         private let flag = Atomic(false)
 
@@ -20,11 +22,12 @@ final class ScriptProcesses: Sendable {
         fileprivate func set() { self.flag.store(true, ordering: .relaxed) }
     }
 
-    /// A process is reckoned with so much memory.
+    /// The memory that is budgeted for each process.
     private static let processBytes = 128 << 20
-    /// So many idle processes are kept besides, for users that take turns.
+    /// The number of extra idle processes that are kept, so that alternating users need no new process.
     private static let spareCount = 8
-    /// `SCRIPT KILL` leaves scripts alone that have run for less: they only happen to run as well.
+    /// `SCRIPT KILL` spares scripts that have run for less time, because they are not the long-running script that it
+    /// targets.
     private static let busyAfter = TimeAmount.milliseconds(100)
 
     private struct Job {
@@ -46,7 +49,7 @@ final class ScriptProcesses: Sendable {
 
     /// The jobs of one user.
     private struct Line {
-        /// How many are running, apart from one in the reserved process.
+        /// The number of the user's running jobs, excluding a job in the reserved process.
         var running = 0
         /// How many of those hold locks.
         var runningWithLocks = 0
@@ -64,7 +67,7 @@ final class ScriptProcesses: Sendable {
     private struct State {
         var lines: [UserName?: Line] = [:]
         var running: [RunningJob] = []
-        /// The one that was used last is the last.
+        /// The idle processes, least recently used first.
         var idle: [ScriptProcess] = []
         var jobs: UInt64 = 0
         var isReserveInUse = false
@@ -82,7 +85,7 @@ final class ScriptProcesses: Sendable {
         }
     }
 
-    /// How many scripts of one user run at a time.
+    /// The maximum number of concurrent scripts per user.
     private let most: Int
     private let pool: NIOThreadPool
     private let state = Mutex(State())
@@ -96,7 +99,7 @@ final class ScriptProcesses: Sendable {
 
     deinit { self.pool.shutdownGracefully { _ in } }
 
-    /// Calls `work` on another thread, with a process that nobody else uses meanwhile.
+    /// Calls `work` on another thread, with exclusive use of a process.
     func submit(
         for user: UserName?, holdsLocks: Bool = false, kill: Kill? = nil,
         _ work: @escaping @Sendable (ScriptProcess) -> Void
@@ -117,7 +120,8 @@ final class ScriptProcesses: Sendable {
     /// Whether a job is waiting for a process.
     var hasWaitingJobs: Bool { self.state.withLock { $0.lines.values.contains { $0.oldest != nil } } }
 
-    /// Records which script a running job starts now, or nil after its last. The time for `SCRIPT KILL` starts again.
+    /// Records the script that a running job is starting, or nil after its last script. This restarts the timer for
+    /// `SCRIPT KILL`.
     func setSession(_ session: ScriptSession?, ofJobWith kill: Kill) {
         self.state.withLock { state in
             guard let place = state.running.firstIndex(where: { $0.job.kill === kill }) else {
@@ -137,7 +141,7 @@ final class ScriptProcesses: Sendable {
         }
     }
 
-    /// Stops the scripts that have been running for a while, of the users that `isMeant` chooses. False if there is none.
+    /// Stops the long-running scripts of the users that `isMeant` selects. Returns false if there are none.
     func kill(where isMeant: (UserName?) -> Bool) -> Bool {
         let busy = self.state.withLock { $0.running.filter { .now() - $0.since >= Self.busyAfter }.map(\.job) }
         let kills = busy.filter { isMeant($0.user) }.compactMap(\.kill)
@@ -145,7 +149,7 @@ final class ScriptProcesses: Sendable {
         return !kills.isEmpty
     }
 
-    /// Runs a job, and then those that take its place.
+    /// Runs a job, and then the jobs that its completion allows to start.
     private func runOnThread(_ first: RunningJob) {
         self.pool.submit { _ in
             var next: RunningJob? = first

@@ -6,15 +6,17 @@ import GyreRedis
 import GyreSecurity
 import NIOCore
 
-/// The node's side of one job of a script process: answers what the script asks, and keeps its limits.
+/// The node's side of one job in a script process. It answers the script's calls and enforces its limits.
 struct ScriptRun {
     private typealias Trouble = ScriptProcess.Trouble
 
-    /// How much processor time a script may take, with that of its commands: its keys are locked meanwhile.
+    /// The CPU time limit of a script, including its commands. It is short because the script's keys are locked
+    /// meanwhile.
     private static let processorSpan = TimeAmount.seconds(1)
-    /// What the pipes cost a command is not held against the script, for so many commands.
+    /// Extra CPU time per command, which compensates for the cost of the pipes, and the number of commands that receive
+    /// it.
     private static let (callSpan, freeCalls) = (TimeAmount.microseconds(15), 200_000)
-    /// How long it may take with all its waiting for the store and for a processor.
+    /// The limit on a script's elapsed time, including waits for the store and for a CPU.
     private static let wholeSpan = TimeAmount.seconds(60)
     /// `LUAI_MAXCSTACK`.
     private static let argumentsMax = 8_000
@@ -24,11 +26,11 @@ struct ScriptRun {
     private let kill: ScriptProcesses.Kill?
     private let beganAt = NIODeadline.now()
     private var lookedAt = NIODeadline.now()
-    /// The processor time at the first look. Most scripts are over by then, and are spared the system calls.
+    /// The CPU time at the first check. Most scripts end before that check, and so avoid its system calls.
     private var usedBefore: TimeAmount?
     private var calls = 0
 
-    /// Runs a script to its end, or says why it was stopped.
+    /// Runs a script to completion, or returns the reason why it was stopped.
     static func run(
         _ session: ScriptSession, in world: some ScriptWorld, by process: ScriptProcess, kill: ScriptProcesses.Kill
     ) -> Result<Reply, ReplyError> {
@@ -40,7 +42,8 @@ struct ScriptRun {
         ) { $0 == gyre_script_check ? session.check($1) : session.call($1, in: world) }.map(Reply.raw)
     }
 
-    /// The error of a script that does not compile, or the functions of a library.
+    /// Compiles a script or library. Returns the compilation error or the library's functions, and nil for a valid
+    /// script.
     static func compile(_ source: ScriptSource, for user: UserName?, by process: ScriptProcess) -> Reply? {
         var run = ScriptRun(process: process, source: source, kill: nil)
         switch run.converse(gyre_script_compile, [], [], version: .two, for: user, call: { _, _ in nil }) {
@@ -131,7 +134,7 @@ struct ScriptRun {
         return reply
     }
 
-    /// Gives up on a script that is beyond a limit.
+    /// Throws if the script was killed or has exceeded a time limit.
     private mutating func look() throws(Trouble) {
         let now = NIODeadline.now()
         guard now - self.lookedAt >= ScriptProcess.lookInterval else { return }

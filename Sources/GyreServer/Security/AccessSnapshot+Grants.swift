@@ -3,10 +3,11 @@ package import GyreMessages
 import GyreRedis
 
 extension AccessSnapshot {
-    /// The grants of a user; none for anybody else.
+    /// The grants of a user. Other requesters have none.
     package func grants(of requester: Requester) -> [Grant] { self.allowance(of: requester).rights.grants }
 
-    /// A page of the change feed without the keys that somebody may not list and read; any other answer as it is.
+    /// Removes the keys that `requester` may not both list and read from a page of the change feed. Other responses are
+    /// unchanged.
     package func readable(inFeed response: ClientResponse, by requester: Requester) -> ClientResponse {
         guard self.mode(for: requester) == .on, case .inquired(let body) = response else { return response }
         guard var page = try? FeedPage(fieldBytes: body) else { return .failed(.corrupt) }
@@ -19,7 +20,7 @@ extension AccessSnapshot {
         return .inquired(page.fieldBytes)
     }
 
-    /// Whether a request that is about no certain key would be served. Nothing is logged.
+    /// Whether a request that concerns no specific key would be allowed. Nothing is logged.
     package func allows(_ need: AccessNeed, to requester: Requester) -> Bool {
         if case .denied = self.decision(for: requester, need, key: nil, isDelete: false) { false } else { true }
     }

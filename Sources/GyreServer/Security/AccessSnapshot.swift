@@ -5,24 +5,24 @@ import GyreSecurity
 package import NIOCore
 import Synchronization
 
-/// What came of a login.
+/// The result of a login attempt.
 package enum LoginResult: Sendable {
     /// The secret is right.
     case user(UserName)
-    /// There is no such user, it is disabled, or the secret is wrong; which of these nobody is told.
+    /// The user is unknown or disabled, or the secret is wrong. The client is not told which.
     case wrong
     /// Too many passwords wait to be checked; the client may try again.
     case busy
 }
 
-/// The users as the node knows them, for code outside its loop. Sendable: a lock around a copy.
+/// A copy of the node's users, for code outside its loop. Sendable: locks protect the state.
 package final class AccessSnapshot: Sendable {
     private let table = Mutex(AccessTable())
-    /// Those of the table's users that somebody has asked for, since rules take a while to compile. Locked before `table`.
+    /// Caches the allowances that have been requested, because rules are slow to compile. Lock this before `table`.
     private let allowances = Mutex<[UserName: Allowance]>([:])
     private let checker = PasswordChecker()
 
-    /// The mode of the cluster.
+    /// The cluster's authentication mode.
     package var mode: AccessMode { self.table.withLock { $0.mode } }
 
     /// The mode that applies to a connection.
@@ -35,7 +35,7 @@ package final class AccessSnapshot: Sendable {
         }
     }
 
-    /// What somebody may do now, whatever the mode is.
+    /// The current permissions of `requester`, regardless of the authentication mode.
     func allowance(of requester: Requester) -> Allowance {
         guard let name = requester.user else { return Allowance(requester) }
         return self.allowances.withLock { allowances in
@@ -47,7 +47,7 @@ package final class AccessSnapshot: Sendable {
         }
     }
 
-    /// What becomes of a request; without a `key`, reading and writing are about all keys.
+    /// Decides whether a request is allowed. Without a `key`, a read or write requires permission for all keys.
     package func decision(
         for requester: Requester, _ need: AccessNeed, key: ByteBuffer?, isDelete: Bool
     ) -> AccessDecision {
@@ -57,17 +57,17 @@ package final class AccessSnapshot: Sendable {
         return mode == .audit ? .allowedButWouldBeDenied(reason) : .denied(reason)
     }
 
-    /// Those keys of a bucket that a listing may show to somebody.
+    /// Filters the keys of a listing down to those that `requester` may see.
     package func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer, to requester: Requester) -> [ByteBuffer] {
         self.mode(for: requester) == .on ? self.allowance(of: requester).visible(keys, in: bucket) : keys
     }
 
-    /// The name under which a login may be logged; nil for one that is no user's, since it may be a secret in the wrong place.
+    /// The user name to log for a login. Nil if no such user exists, because the name may then be a misplaced secret.
     package func loggedName(_ user: ByteBuffer) -> UserName? {
         (try? UserName(user)).flatMap { name in self.table.withLock { $0.rights(of: name) } == nil ? nil : name }
     }
 
-    /// Checks a user's secret; `then` is called at once unless a password has to be hashed, and else on another thread.
+    /// Checks a user's secret. `then` is called at once, or on another thread if a password has to be hashed.
     package func check(_ user: ByteBuffer, _ secret: ByteBuffer, then: @escaping @Sendable (LoginResult) -> Void) {
         guard let name = try? UserName(user), let rights = self.table.withLock({ $0.rights(of: name) }),
             rights.isEnabled
@@ -81,7 +81,7 @@ package final class AccessSnapshot: Sendable {
         }
     }
 
-    /// What is kept of new secrets.
+    /// Hashes new secrets for storage.
     func store(_ secrets: [ByteBuffer]) async throws(SecretError) -> [StoredSecret] {
         var stored: [StoredSecret] = []
         for secret in secrets { stored.append(try await self.checker.store(String(buffer: secret))) }
@@ -105,7 +105,7 @@ package final class AccessSnapshot: Sendable {
         return matches
     }
 
-    /// The same as `check` for callers that can wait.
+    /// The async form of `check`.
     package func check(_ user: ByteBuffer, _ secret: ByteBuffer) async -> LoginResult {
         await withCheckedContinuation { continuation in
             self.check(user, secret) { continuation.resume(returning: $0) }

@@ -3,20 +3,19 @@ package import GyreMessages
 package import GyreSecurity
 package import NIOCore
 
-/// What an operator says about the audit log of a node.
+/// The configuration of a node's audit log.
 package struct AuditSettings: Sendable {
-    /// Where it is, and how large it may be.
+    /// The path and size limit of the log.
     package var log: AuditOptions
-    /// The buckets whose reads and writes are in it; none unless told.
+    /// The buckets whose reads and writes are logged. By default there are none.
     package var buckets: [BucketScope] = []
 
-    /// Commands and refusals only.
+    /// Creates settings that log no reads or writes of keys, only commands and refusals.
     package init(log: AuditOptions) { self.log = log }
 }
 
-/// The audit log of a running node. Sendable, as its parts are.
+/// The audit log of a running node, and the buckets that it covers.
 package struct AuditTrail: Sendable {
-    /// The log.
     package let log: AuditLog
     private let buckets: [BucketScope]
 
@@ -25,10 +24,11 @@ package struct AuditTrail: Sendable {
         self.buckets = buckets
     }
 
-    /// Whether reads and writes of a bucket are in it.
+    /// Whether reads and writes of `bucket` are logged.
     package func covers(_ bucket: ByteBuffer) -> Bool { self.buckets.contains { $0.covers(bucket) } }
 
-    /// Notes the keys of a page of the change feed, each in a line like `event`. A log without keys gets one line for each bucket.
+    /// Logs each key in a page of the change feed, using `event` as a template. A log without keys gets one line per
+    /// bucket.
     package func note(feed response: ClientResponse, as event: AuditEvent) {
         guard case .inquired(let body) = response, let page = try? FeedPage(fieldBytes: body) else { return }
         var event = event
@@ -43,7 +43,7 @@ package struct AuditTrail: Sendable {
 }
 
 extension ClientRequest {
-    /// The bucket that it is about.
+    /// The bucket that the request concerns, if any.
     package var bucket: ByteBuffer? {
         switch self {
         case .write(let write): write.name.bucket
@@ -53,7 +53,7 @@ extension ClientRequest {
         }
     }
 
-    /// The kind of event that it is where reads and writes are logged; nil for what is about no key.
+    /// The audit category of a read or write of keys, or nil for any other request.
     var auditCategory: AuditEvent.Category? {
         switch self {
         case .write: .write
@@ -62,7 +62,7 @@ extension ClientRequest {
         }
     }
 
-    /// What the audit log calls it.
+    /// The name of the operation in the audit log.
     package var auditName: String {
         switch self {
         case .write(.put): "put"
@@ -75,7 +75,7 @@ extension ClientRequest {
 }
 
 extension UserChange {
-    /// What the audit log says of it; never what a secret is recognised by.
+    /// The description of the change in the audit log. It never includes a secret or its hash.
     var auditText: String {
         switch self {
         case .enable: "enable"
@@ -115,7 +115,8 @@ extension AdminRequest {
         }
     }
 
-    /// Whether it changes the cluster, its users or all of a bucket, or hands out hashes of secrets, so that it has to be in the audit log before it happens.
+    /// Whether the request must be in the audit log before it runs. This applies if it changes the cluster, its users
+    /// or a whole bucket, or if it returns hashes of secrets.
     package var isChange: Bool {
         switch self {
         case .bucketSet, .repair, .repairCancel, .ring(.join), .ring(.leave), .ring(.remove), .ring(.takePlace), .clear,

@@ -3,13 +3,13 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// Who asks over one connection, and what that user may do, so that a request needs no look into the table of all users. Pure value.
+/// The identity and permissions of one connection's client, cached so that requests need no lookup in the user table.
 struct ConnectionAccess: Sendable {
     private(set) var allowance = Allowance(.unknown)
-    /// What the user may do with the bucket that was asked for last: most clients ask for the same one again and again.
+    /// The user's permissions on the most recently used bucket. Most clients use the same bucket repeatedly.
     private var latest: (bucket: ByteBuffer, permissions: Permissions)?
 
-    /// Whoever owns the node.
+    /// The access of the node's owner, who has all permissions.
     static let owner: ConnectionAccess = {
         var access = ConnectionAccess()
         access.allowance = Allowance(.owner)
@@ -18,24 +18,25 @@ struct ConnectionAccess: Sendable {
 
     var requester: Requester { self.allowance.holder }
 
-    /// Asks as somebody else from now on.
+    /// Switches to the identity `requester`.
     mutating func become(_ requester: Requester, _ users: AccessSnapshot) {
         (self.allowance, self.latest) = (users.allowance(of: requester), nil)
     }
 
-    /// Takes up what has changed; false when the user is let in no more.
+    /// Reloads the permissions. Returns false if the user may no longer connect.
     mutating func refresh(_ users: AccessSnapshot) -> Bool {
         self.become(self.requester, users)
         return self.requester.user == nil || self.allowance.rights.isEnabled
     }
 
-    /// Whether a user is plainly allowed something: the short way for nearly all requests. False says nothing yet.
+    /// The fast path for nearly all requests. True means that the request is allowed, and false that a full check is
+    /// needed.
     mutating func allows(_ need: AccessNeed) -> Bool {
         guard case .bucket(let permissions, let bucket) = need else { return false }
         if let latest = self.latest, latest.bucket == bucket { return latest.permissions.isSuperset(of: permissions) }
         guard self.allowance.rights.isEnabled, self.allowance.rights.rules.isEmpty else { return false }
         let allowed = self.allowance.plainPermissions(on: bucket)
-        // A copy, as the name is a part of all that came with it.
+        // The name is copied, because it is a slice that would retain the whole receive buffer.
         self.latest = (ByteBuffer(bytes: bucket.readableBytesView), allowed)
         return allowed.isSuperset(of: permissions)
     }
@@ -46,7 +47,7 @@ struct ConnectionAccess: Sendable {
             && names.allSatisfy { self.allowance.objection(to: .bucket(.read, $0.bucket), key: $0.key) == nil }
     }
 
-    /// Why somebody may not ask for something; nil if it may.
+    /// Why the client may not send `request`, or nil if it may.
     func objection(to request: ClientRequest) -> String? {
         // A backup needs the properties of all buckets, and shows the name of every key anyway.
         if case .admin(.bucketList) = request, self.allowance.objection(to: .everywhere(.read)) == nil { return nil }

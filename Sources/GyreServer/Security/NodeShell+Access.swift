@@ -9,19 +9,20 @@ import GyreTLS
 import Logging
 import NIOCore
 
-/// What becomes of a request, seen by who sent it.
+/// The result of the access check for a request.
 enum Admission {
-    /// It goes to the node.
+    /// The request is passed to the node.
     case taken
-    /// It is refused, for this reason.
+    /// The request is refused for this reason.
     case refused(String)
-    /// It goes to the node once this is in the audit log, and is refused if that cannot be.
+    /// The request is passed to the node once this event is in the audit log. It is refused if the log cannot be
+    /// written.
     case recorded(AuditEvent)
 }
 
-/// Something that was refused, or would be with access on; what `ACL LOG` shows.
+/// An entry of `ACL LOG`: a request that was denied, or would be if authentication were enforced.
 struct Denial {
-    /// The most that are kept; the oldest go.
+    /// The maximum number of entries. The oldest are dropped first.
     static let countMax = 128
 
     let at: Instant
@@ -31,17 +32,17 @@ struct Denial {
     let address: String
 }
 
-/// Over what somebody asks, for the audit log.
+/// Where a request came from, for the audit log.
 struct AccessOrigin: Sendable {
-    /// Such as `gyre` or `resp`.
+    /// The name of the listener, such as `gyre` or `resp`.
     let listener: String
     /// The client's address and port.
     let address: String
 }
 
-/// Who may ask for what (docs/internals/access.md).
+/// Access control (docs/internals/access.md).
 extension NodeShell {
-    /// Notes whether the requests of all connections have to be checked before the node gets them.
+    /// Recomputes whether the requests of all connections must be checked before they reach the node.
     func updateWatch() { self.watchesAccess = self.access.mode != .off || self.audit != nil }
 
     /// Whether the requests of one connection have to be checked. Without a login and an audit log, a request costs only this test.
@@ -74,7 +75,7 @@ extension NodeShell {
         }
     }
 
-    /// What becomes of a request. For a read of a segment, `lists` are the long lists that share it.
+    /// Decides whether a request is allowed. For a read of a segment, `lists` are the long lists that share it.
     func admission(
         of request: ClientRequest, from access: ConnectionAccess, _ origin: AccessOrigin, lists: [ObjectName] = []
     ) -> Admission {
@@ -106,7 +107,8 @@ extension NodeShell {
         return .taken
     }
 
-    /// Checks the gets and writes that one request stands for, and notes them in the audit log; nil if all are allowed.
+    /// Checks and audits the gets and writes that make up one request. Returns the reason for a refusal, or nil if all
+    /// are allowed.
     func refusal(
         ofAnyOf parts: @autoclosure () -> [ClientRequest], from access: ConnectionAccess, _ origin: AccessOrigin
     ) -> String? {
@@ -124,7 +126,8 @@ extension NodeShell {
         return nil
     }
 
-    /// A page of the change feed as a connection gets it. Its keys are noted in the audit log.
+    /// Filters a page of the change feed by the connection's permissions, and writes the remaining keys to the audit
+    /// log.
     func delivered(feed response: ClientResponse, to access: ConnectionAccess, _ origin: AccessOrigin) -> ClientResponse
     {
         let page = self.accessSnapshot.readable(inFeed: response, by: access.requester)
@@ -132,16 +135,16 @@ extension NodeShell {
         return page
     }
 
-    /// Why somebody may not do something; nil if it may, whatever the mode is.
+    /// Why the client may not send `request`, or nil if it may, regardless of the authentication mode.
     ///
-    /// Without encryption everybody who reaches the port can pass for a node, and nodes ask each other for their status as clients do. So
-    /// there nobody needs to log in for that alone.
+    /// Unless TLS is required, status requests need no login. Nodes query each other's status as clients, and without
+    /// TLS any process that reaches the port could pose as a node anyway.
     private func objection(to request: ClientRequest, from access: ConnectionAccess) -> String? {
         guard let reason = access.objection(to: request) else { return nil }
         return request.accessNeed == .status && self.tls?.mode != .require ? nil : reason
     }
 
-    /// Says in the log, and in the audit log, what was refused or would be.
+    /// Records a request that was or would be denied, in the log and the audit log.
     func noteDenied(
         _ reason: String, _ operation: String, _ bucket: ByteBuffer?, _ access: ConnectionAccess,
         _ origin: AccessOrigin,
@@ -164,7 +167,7 @@ extension NodeShell {
         self.counters.denialsLogged += 1
     }
 
-    /// What the audit log has of one thing that somebody did.
+    /// Builds the audit event for one operation of a client.
     func event(
         _ category: AuditEvent.Category, _ operation: String, _ bucket: ByteBuffer?, _ access: ConnectionAccess,
         _ origin: AccessOrigin, result: String
@@ -175,7 +178,7 @@ extension NodeShell {
             isFromOwner: access.requester == .owner)
     }
 
-    /// What the audit log has of a command of an administrator.
+    /// Builds the audit event for an administrative command.
     func event(of request: AdminRequest, _ access: ConnectionAccess, _ origin: AccessOrigin) -> AuditEvent {
         let whole = ClientRequest.admin(request)
         var event = self.event(.admin, whole.auditName, whole.bucket, access, origin, result: "ok")
@@ -199,7 +202,8 @@ extension NodeShell {
         return event
     }
 
-    /// Users or the mode have changed: everybody who is connected is looked at again, and whoever is let in no more is disconnected.
+    /// Rechecks all connections after a change of the users or the mode, and closes those whose user may no longer
+    /// connect.
     func refreshAccess() {
         self.access = self.accessTable
         self.accessSnapshot.update(self.access)

@@ -7,13 +7,13 @@ import GyreTLS
 import Logging
 import NIOCore
 
-/// Who may be a peer, where certificates say so.
+/// Authenticating peers by their certificates.
 extension NodeShell {
     static let untrusted = "the certificate was issued by a CA that is no longer trusted"
 
-    /// Why the other side of a connection is not the node that it says it is; nil if it is.
+    /// Why the certificate of the remote end does not prove that it is `node`, or nil if it is acceptable.
     ///
-    /// Without encryption everybody who reaches the port is believed, which `prefer` allows for the time of the change.
+    /// An unencrypted connection is always trusted. The `prefer` mode permits those during the migration to TLS.
     func objection(to node: NodeID?, _ security: ConnectionSecurity) -> String? {
         guard let tls = self.tls, security.isEncrypted else { return nil }
         guard tls.stillTrusts(security) else { return Self.untrusted }
@@ -28,13 +28,13 @@ extension NodeShell {
         return "node \(known) presented a certificate that was issued for node \(name.name)"
     }
 
-    /// What encrypts a dial to `address`. Where encryption is only preferred, a peer that did not answer the last dial in kind gets this
-    /// one without.
+    /// The TLS contexts for a dial to `address`. In `prefer` mode, the result is nil if the peer answered the previous
+    /// dial without TLS.
     func encryption(to address: PeerAddress) -> TLSContexts? {
         self.plainPeers.remove(address) == nil ? self.tls?.contexts : nil
     }
 
-    /// An encrypted dial has failed.
+    /// Handles a failed TLS dial.
     func noteUnencrypted(_ address: PeerAddress, _ failure: TLSFailure) {
         if self.tls?.mode == .prefer, failure.mayBePlain {
             self.plainPeers.insert(address)
@@ -44,7 +44,7 @@ extension NodeShell {
         }
     }
 
-    /// Takes their rights from the certificates of nodes that were removed, unless a member has that name again.
+    /// Revokes the permissions of the certificates of removed nodes, unless a current member has the same name.
     func noteRemovedNodes() {
         guard let tls = self.tls else { return }
         let members = self.members
@@ -60,7 +60,7 @@ extension NodeShell {
         }
     }
 
-    /// Ends the connections whose certificates come from an authority that is trusted no more.
+    /// Closes the connections whose certificates were issued by a CA that is no longer trusted.
     private func closeUntrusted(_ tls: ServerTLS) {
         guard tls.contexts.trust > 0 else { return }
         func check(_ security: ConnectionSecurity, _ connection: some AnsweringConnection) {
@@ -79,8 +79,8 @@ extension NodeShell {
         for link in self.links.all { link.checkCertificate() }
     }
 
-    /// Looks again at the certificates of all connections. Leaves peers whose name became known after they had introduced themselves, if
-    /// it is not the one in their certificate.
+    /// Rechecks the certificates of all connections. A peer whose name became known only after its handshake is
+    /// disconnected if its certificate has a different name.
     func checkCertificates() {
         guard let tls = self.tls else { return }
         self.noteRemovedNodes()

@@ -7,7 +7,8 @@ import NIOCore
 
 /// A user with key patterns may read the segments of its own long lists, which `gyre export` does (docs/internals/access.md).
 extension NodeShell {
-    /// The segment that a request reads, if the user has the grant for that and only its key patterns stand against it.
+    /// The segment that `request` reads, if the user has the necessary grant and only the user's key patterns forbid
+    /// the read.
     func segmentBehindPatterns(_ request: ClientRequest, from access: ConnectionAccess) -> SegmentID? {
         guard case .get(let get) = request, get.name.bucket == SegmentID.bucket,
             self.accessMode(for: access.requester) != .off, access.objection(to: request) != nil,

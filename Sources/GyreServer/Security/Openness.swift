@@ -15,15 +15,16 @@ extension ServerOptions {
     }
 }
 
-/// Nodes that talk to everybody.
+/// Warns about nodes that other machines can reach without TLS or authentication.
 extension NodeShell {
-    /// 1 without encryption, 2 without users, 3 without both; 0 where only this machine reaches the node.
+    /// A bit mask: 1 if TLS is not required, plus 2 if authentication is not. It is 0 if only this machine can reach
+    /// the node.
     private var openness: UInt64 {
         guard self.isReachedByOthers else { return 0 }
         return (self.tls?.mode == .require ? 0 : 1) + (self.access.mode == .on ? 0 : 2)
     }
 
-    /// What status says of certificates and of who is let in.
+    /// The status counters for certificates and authentication.
     var securityCounters: [StatusReport.Counter] {
         var counters = [StatusReport.Counter(name: StatusReport.openToOthers, value: self.openness)]
         if let tls = self.tls {
@@ -38,7 +39,7 @@ extension NodeShell {
         return counters
     }
 
-    /// Says it once, when the node begins to serve.
+    /// Logs the warnings. This is called once, when the node begins to serve.
     func warnOfOpenness() {
         let cures = [
             (

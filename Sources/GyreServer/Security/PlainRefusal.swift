@@ -3,7 +3,7 @@ package import GyreTLS
 import GyreWire
 package import NIOCore
 
-/// What a client without encryption is told where there has to be some, each in its own protocol.
+/// The error that a plaintext client receives when TLS is required, in each protocol.
 enum PlainRefusal {
     private static let reason = "this node accepts only TLS connections"
 
@@ -11,7 +11,7 @@ enum PlainRefusal {
     static var native: ByteBuffer {
         var buffer = ByteBuffer()
         let reply = HelloReply.refused(reason: "\(self.reason); specify its CA certificate with --tls-ca FILE")
-        // A text that is too long would only leave the client without a reason.
+        // Encoding fails only if the text is too long, in which case the client merely gets no reason.
         try? FrameEncoder.encode(.helloReply(reply), into: &buffer)
         return buffer
     }
@@ -22,7 +22,8 @@ enum PlainRefusal {
 }
 
 extension ServerTLS {
-    /// Makes what stands first on each accepted connection, and says `refusal` to those without encryption if they may not come in.
+    /// Returns a factory for the first handler of each accepted connection. If TLS is required, that handler sends
+    /// `refusal` to plaintext clients.
     package func door(_ refusal: ByteBuffer) -> @Sendable () -> TLSDoor {
         { TLSDoor(self.contexts, self.handshakes, refusal: self.mode == .require ? refusal : nil) }
     }

@@ -8,36 +8,35 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// What an operator says about encryption: whether, and with which files.
+/// The TLS configuration of a node.
 package struct TLSSettings: Hashable, Sendable {
     /// Whether connections are encrypted.
     package var mode = TLSMode.require
-    /// The node's certificate, its key, and the authorities that certificates of nodes and users must come from.
+    /// The node's certificate and key, and the CAs that must have issued the certificates of nodes and users.
     package var files: CertificateFiles
 
-    /// Files by their paths.
     package init(_ files: CertificateFiles) { self.files = files }
 }
 
-/// The certificate of a running node, for all its listeners and for the connections that it opens. It looks for renewed files by itself,
-/// and keeps what it has while they cannot be used. Sendable: a lock around what is in force.
+/// The certificate of a running node, for all its listeners and outbound connections. It polls the files for renewals,
+/// and keeps the current certificate if the new files are invalid. Sendable: a lock protects the current state.
 package final class ServerTLS: Sendable {
-    /// How often the files are looked at.
+    /// The interval at which the files are polled.
     private static let interval = DispatchTimeInterval.seconds(10)
 
     private struct InForce {
         var contexts: TLSContexts
         var certificate: LoadedCertificate
-        /// What is wrong with the files now.
+        /// The error from the last attempt to reload the files, if it failed.
         var problem: String?
         var failures: UInt64 = 0
-        /// Whether certificates that were shown under an earlier trust are signed by one of these authorities.
+        /// Caches whether a current CA has signed each certificate that was accepted under an earlier set of CAs.
         var verdicts: [[UInt8]: Bool] = [:]
     }
 
-    /// Whether connections are encrypted; never `off`.
+    /// The TLS mode, which is never `off`.
     package let mode: TLSMode
-    /// Where handshakes wait for each other.
+    /// The queues of pending handshakes.
     let handshakes = HandshakeQueues()
     /// The cluster that certificates must name.
     let cluster: String
@@ -49,7 +48,8 @@ package final class ServerTLS: Sendable {
     private let log: Logger
 
     /// Reads the files.
-    /// - Throws: `invalidOption` with what is wrong with them, or with whom the certificate names.
+    ///
+    /// - Throws: `invalidOption` if the files are invalid or the certificate names another node.
     init(_ settings: TLSSettings, cluster: String, name: String, log: Logger) throws(ServerError) {
         self.mode = settings.mode
         self.cluster = cluster
@@ -60,7 +60,7 @@ package final class ServerTLS: Sendable {
         self.schedule()
     }
 
-    /// Throws what a start with these files would.
+    /// Validates the files, and throws the same errors as a start with them would.
     package static func check(_ files: CertificateFiles, cluster: String, name: String) throws(ServerError) {
         _ = try self.load(files, cluster: cluster, name: name)
     }
@@ -80,17 +80,17 @@ package final class ServerTLS: Sendable {
         }
     }
 
-    /// What new connections use.
+    /// The TLS contexts for new connections.
     package var contexts: TLSContexts { self.inForce.withLock { $0.contexts } }
-    /// When the certificate ends.
+    /// When the certificate expires.
     package var expires: WallTime { self.inForce.withLock { $0.certificate.expires } }
-    /// When it or a CA should be renewed.
+    /// When the certificate or a CA should be renewed.
     var renewal: CertificateRenewal { self.inForce.withLock { $0.certificate.renewal } }
-    /// How often renewed files could not be used since the last ones that could.
+    /// The number of consecutive failures to reload the files.
     var failures: UInt64 { self.inForce.withLock { $0.failures } }
 
-    /// Whether the certificate that a connection began with would be taken now. Once an authority was dropped, one that came by
-    /// intermediates counts as not taken: its holder finds out by a new handshake.
+    /// Whether the certificate of an existing connection is still trusted. After a CA is removed, a certificate that
+    /// was issued through an intermediate CA counts as untrusted, and must be verified by a new handshake.
     package func stillTrusts(_ security: ConnectionSecurity) -> Bool {
         guard let certificate = security.certificate else { return true }
         return self.inForce.withLock { inForce in
@@ -102,7 +102,7 @@ package final class ServerTLS: Sendable {
         }
     }
 
-    /// Who somebody is by its certificate; nil when there is none, or it names nobody of this cluster.
+    /// The identity that the connection's certificate grants. Nil if there is no trusted certificate for this cluster.
     package func requester(_ security: ConnectionSecurity) -> Requester? {
         guard let name = security.certificate.flatMap(CertifiedName.init(certificate:)), name.cluster == self.cluster,
             self.stillTrusts(security)
@@ -113,7 +113,7 @@ package final class ServerTLS: Sendable {
         }
     }
 
-    /// Notes which names only removed nodes have; true when that is news.
+    /// Sets the names that belong only to removed nodes. Returns true if the set has changed.
     func note(removedNodes names: Set<String>) -> Bool {
         self.removedNodes.withLock { known in
             defer { known = names }
@@ -121,7 +121,7 @@ package final class ServerTLS: Sendable {
         }
     }
 
-    /// Looks at the files now, as at a signal.
+    /// Checks the files for a renewal without waiting for the next poll, for example after a signal.
     package func renewSoon() { self.queue.async { [weak self] in self?.renew() } }
 
     private func renew() {
@@ -148,8 +148,8 @@ package final class ServerTLS: Sendable {
         }
     }
 
-    /// A certificate that names another node would be refused by every peer, which is better found out here. One that names nobody, such as
-    /// those of public authorities, serves clients, and a node without peers.
+    /// Throws if the certificate names another node, because every peer would reject it. A certificate without a Gyre
+    /// name, such as one from a public CA, is accepted. It suffices for clients and for a node without peers.
     private static func check(
         _ certificate: LoadedCertificate, _ local: CertifiedName, _ path: String
     ) throws(ServerError) {
@@ -159,7 +159,7 @@ package final class ServerTLS: Sendable {
 }
 
 extension TLSContexts {
-    /// From files that were checked.
+    /// Creates the contexts from validated files.
     fileprivate init(_ files: LoadedCertificate, trust: Int) throws {
         try self.init(chain: files.chain, key: files.key, authorities: files.authorities, trust: trust)
     }

@@ -3,22 +3,23 @@ import GyreTLS
 import Logging
 import NIOCore
 
-/// What a shell needs to know who asks, and to keep a record of it.
+/// The state that a shell needs to authenticate and audit requests.
 struct ShellSecurity {
-    /// The certificate in force; nil where nothing is encrypted.
+    /// The current certificate, or nil if TLS is off.
     var tls: ServerTLS?
-    /// The audit log; nil where nobody wants one.
+    /// The audit log, or nil if it is disabled.
     var audit: AuditTrail?
     /// The users, for code outside the loop.
     var board = AccessSnapshot()
-    /// Whether other machines reach the node.
+    /// Whether other machines can reach the node.
     var isReachedByOthers = false
 
-    /// Nothing is encrypted or logged.
+    /// Creates a configuration without TLS or an audit log.
     init() {}
 
     /// Reads the certificate and opens the audit log.
-    /// - Throws: `invalidOption` and `storage` with what is wrong with the files.
+    ///
+    /// - Throws: `invalidOption` or `storage` if a file cannot be used.
     init(_ options: ServerOptions, _ log: Logger) throws(ServerError) {
         self.isReachedByOthers = options.isReachedByOthers
         if let settings = options.tls, settings.mode != .off {
@@ -41,7 +42,7 @@ struct ShellSecurity {
 }
 
 extension NodeShell {
-    /// Has a command in the audit log before it takes effect; `then` gets the reason if that cannot be.
+    /// Writes a command to the audit log before it takes effect. `then` receives the reason if the write fails.
     func record(_ event: AuditEvent, then: @escaping (String?) -> Void) {
         guard let audit = self.audit else { return then(nil) }
         let bound = NIOLoopBound(then, eventLoop: self.loop)

@@ -2,7 +2,8 @@ import GyreBase
 package import Logging
 import Synchronization
 
-/// What all copies of a logger share: the level, which an operator may change, and the last lines. Safe from any thread.
+/// The state that all copies of a logger share: the level, which an operator may change, and the most recent lines.
+/// Thread-safe.
 final class LiveLog: Sendable {
     /// One line that was written.
     struct Line: Sendable {
@@ -13,9 +14,10 @@ final class LiveLog: Sendable {
         let metadata: [String: String]
     }
 
-    /// So many warnings and errors are kept, and as many other lines: a flood of those leaves the warnings.
+    /// The number of warnings and errors that are kept. As many other lines are kept separately, so that they cannot
+    /// displace warnings.
     static let linesMax = 200
-    /// Bytes that are kept of a message, and of each value beside it.
+    /// The length to which a message and each of its metadata values are truncated.
     static let textBytesMax = 500
 
     private let shared: Mutex<Logger.Level>
@@ -23,7 +25,7 @@ final class LiveLog: Sendable {
 
     fileprivate init(_ level: Logger.Level) { self.shared = Mutex(level) }
 
-    /// Lines below it are not written.
+    /// The minimum level that is logged.
     var level: Logger.Level {
         get { self.shared.withLock { $0 } }
         set { self.shared.withLock { $0 = newValue } }
@@ -48,11 +50,11 @@ final class LiveLog: Sendable {
     }
 }
 
-/// Writes through `base` what the shared level lets pass.
+/// Filters log events by the shared level, and passes them to `base`.
 private struct LiveLogHandler: LogHandler {
     var base: any LogHandler
     let live: LiveLog
-    /// What this copy leaves out, whatever the shared level is.
+    /// The minimum level of this copy, regardless of the shared level.
     var least = Logger.Level.trace
 
     var logLevel: Logger.Level {
@@ -72,13 +74,14 @@ private struct LiveLogHandler: LogHandler {
 
     func log(event: LogEvent) {
         self.base.log(event: event)
-        // What libraries put into their lines, nobody here has looked at.
+        // Lines from libraries are not kept, because their contents have not been reviewed.
         if event.source.lowercased().hasPrefix("gyre") { self.live.keep(event) }
     }
 }
 
 extension Logger {
-    /// This logger, made so that `gyre settings set` changes the level of all its copies. It begins with the level that it has.
+    /// A version of this logger whose copies all follow the level set by `gyre settings set`. It starts at the current
+    /// level.
     package var live: Logger {
         guard self.shared == nil else { return self }
         var copy = self
@@ -95,6 +98,6 @@ extension Logger {
         return copy
     }
 
-    /// What the copies of a `live` logger share; nil for any other.
+    /// The shared state of a `live` logger, or nil for any other logger.
     var shared: LiveLog? { (self.handler as? LiveLogHandler)?.live }
 }

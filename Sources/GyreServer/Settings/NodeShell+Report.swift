@@ -6,9 +6,9 @@ import GyreSystem
 import Logging
 import NIOCore
 
-/// A node's part of a bug report, which its operator gives to strangers.
+/// A node's part of a bug report, which the operator may share with third parties.
 extension NodeShell {
-    /// What the process knows of itself. Neither the store nor the users are looked at.
+    /// Describes the process, without reading the store or the users.
     var reportAnswer: ReportQuestion.Answer {
         func firstLine(_ path: String) -> String? {
             ProcessFigures.text(of: path)?.split(separator: "\n").first.map(String.init)
@@ -34,7 +34,8 @@ extension NodeShell {
 }
 
 extension LiveLog.Line {
-    /// The fields that never say anything of a key, a value, a user or a client. A token is not among them: it confirms a guessed key.
+    /// The log fields that never reveal a key, a value, a user or a client. Tokens are excluded, because a token can
+    /// confirm a guessed key.
     private static let harmless: Set<String> = [
         "address", "bucket", "bytes", "change", "clients", "count", "format", "got", "handed_to", "hedged", "in_flight",
         "liveness", "member", "member_name", "members", "mode", "needed", "node", "open_files", "operation", "outcome",
@@ -42,10 +43,12 @@ extension LiveLog.Line {
         "seconds_behind", "total_ms", "until",
     ]
 
-    /// The reason of a line that speaks of one of these is about nodes or files. Others may quote a request or a record.
+    /// If a message mentions one of these subjects, its `reason` concerns only nodes or files. Other reasons may quote
+    /// a request or a record.
     private static let subjectsWithReasons = ["peer", "certificate", "audit log"]
 
-    /// The line without all that is not known to be harmless, so that a field which is added later stays out.
+    /// The line with all fields redacted that are not known to be harmless. New fields are therefore redacted by
+    /// default.
     fileprivate var reported: ReportQuestion.Line {
         let hasReason = Self.subjectsWithReasons.contains { self.message.contains($0) }
         let fields = self.metadata.map { name, value -> (String, String?) in

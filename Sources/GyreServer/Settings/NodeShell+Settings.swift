@@ -7,7 +7,7 @@ import Logging
 
 /// Shows and changes the settings of a running node.
 extension NodeShell {
-    /// Takes note of the settings of the start, with what the node has made of those that were left to it.
+    /// Records the startup settings, including the values that the node chose automatically.
     func noteSettings(_ options: ServerOptions, _ listeners: Listeners, _ sockets: SocketThreads?) {
         var options = options
         options.listen = listeners.listen
@@ -22,7 +22,7 @@ extension NodeShell {
                 isClusterNode: options.isRespCluster))
     }
 
-    /// All settings, as they are now.
+    /// The current values of all settings.
     var settingsAnswer: SettingsQuestion.Answer {
         let quorum = self.node.quorum
         let agreed = [
@@ -32,7 +32,7 @@ extension NodeShell {
         return SettingsQuestion.Answer(settings: self.settings?.list(agreed: agreed) ?? [])
     }
 
-    /// Puts a change in force, and says so in the log whatever its level is.
+    /// Applies a change of settings, and logs it regardless of the log level.
     func change(_ change: SettingsChange) -> Result<SettingsChange.Answer, Failure> {
         guard var settings = self.settings, let log = self.log.shared else { return .failure(.notMember) }
         do throws(ServerError) { try settings.apply(change) } catch { return .failure(.badRequest("\(error)")) }

@@ -7,19 +7,19 @@ import GyreSecurity
 import GyreTLS
 import Logging
 
-/// What a node was started with, and what an operator has changed since. Pure value.
+/// A node's startup settings, and the changes that an operator has made since.
 package struct SettingsInForce: Sendable {
     private let start: ServerOptions
     private let startLevel: Logger.Level
     private var changes: [SettingsChange.Name: SettingsChange.Value] = [:]
 
-    /// `options` are those of the start, with what was left open in them filled in.
+    /// `options` are the startup options, with all automatic values filled in.
     init(_ options: ServerOptions, level: Logger.Level) {
         self.start = options
         self.startLevel = level
     }
 
-    /// Refuses a value that its setting cannot have, and two values for one.
+    /// Throws if a value is invalid for its setting, or if a setting appears twice.
     package static func check(_ change: SettingsChange) throws(ServerError) {
         var named: Set<SettingsChange.Name> = []
         for item in change.items {
@@ -46,19 +46,19 @@ package struct SettingsInForce: Sendable {
 
     private static let timeMax = TimeSpan.seconds(100 * 366 * 86_400)
 
-    /// Takes in all of a change, or nothing.
+    /// Applies the whole change, or nothing if it is invalid.
     mutating func apply(_ change: SettingsChange) throws(ServerError) {
         try Self.check(change)
         for item in change.items { self.changes[item.name] = item.value == .atStart ? nil : item.value }
     }
 
-    /// Lines below it are not written.
+    /// The minimum level that is logged.
     var level: Logger.Level {
         guard case .level(let word) = self.changes[.logLevel] else { return self.startLevel }
         return Logger.Level(rawValue: word) ?? self.startLevel
     }
 
-    /// The node's part.
+    /// The changeable settings that the node itself uses.
     var tuning: Tuning {
         func span(_ name: SettingsChange.Name) -> TimeSpan? {
             guard case .nanoseconds(let count) = self.changes[name] ?? self.atStart(name) else { return nil }
@@ -71,7 +71,7 @@ package struct SettingsInForce: Sendable {
             holdsFormat: self.changes[.holdFormat] ?? self.atStart(.holdFormat) == .on)
     }
 
-    /// All settings, by name. `agreed` has what the cluster says of some, which counts where it differs.
+    /// All settings, sorted by name. `agreed` contains cluster-wide values, which override the local ones.
     func list(agreed: [String: String]) -> [Setting] {
         func origin(_ name: String) -> SettingOrigin { self.start.origins[name] ?? .default }
         let changeable = SettingsChange.Name.allCases.map { name in
@@ -101,7 +101,7 @@ package struct SettingsInForce: Sendable {
         }
     }
 
-    /// The settings that hold until the process ends. Of files only the paths are here.
+    /// The settings that cannot change while the process runs. For files, only the paths are included.
     private var fixed: [(String, String?)] {
         let (options, audit) = (self.start, self.start.audit)
         func onOff(_ isOn: Bool) -> String { isOn ? "on" : "off" }
@@ -145,7 +145,7 @@ package struct SettingsInForce: Sendable {
         span.map { .nanoseconds($0.nanoseconds) } ?? .off
     }
 
-    /// In the largest unit that loses nothing.
+    /// Formats a size in the largest unit that represents it exactly.
     private static func size(_ bytes: Int) -> String {
         let power = bytes == 0 ? 0 : min(4, bytes.trailingZeroBitCount / 10)
         return "\(bytes >> (10 * power))" + ["", "KiB", "MiB", "GiB", "TiB"][power]

@@ -2,9 +2,10 @@ import GyreSockets
 import NIOCore
 import Synchronization
 
-/// A connection on the node's loop whose socket belongs to another: its handlers see no difference.
+/// A channel on the node's loop whose socket belongs to another loop. To its handler, it behaves like an ordinary
+/// channel.
 ///
-/// `@unchecked Sendable`, as every channel is: everything that changes is touched on the node's loop only.
+/// `@unchecked Sendable`, like every channel: the mutable state is accessed only on the node's loop.
 final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
     let allocator = ByteBufferAllocator()
     let eventLoop: any EventLoop
@@ -15,15 +16,15 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
     private let bridge: SocketBridge
     private let ended: EventLoopPromise<Void>
     private var handedBytes = 0
-    /// Up to so many of them there is certainly room, by the last look.
+    /// The value up to which `handedBytes` can certainly grow, as of the last check of `sentBytes`.
     private var roomUntil = 0
     private var isReading = true
-    /// The only one in its pipeline, while it is open.
+    /// The only handler in the pipeline, or nil once the channel is closed.
     private(set) var handler: (any AnsweringConnection)?
     private let number: Int
     private let orders: LoopMail<SocketOrder>?
 
-    /// Opens it with its handler, or closes it where there is none.
+    /// Opens the channel with its handler, or closes it if no handler can be created.
     init(_ number: Int, of side: NodeSide, _ bridge: SocketBridge) {
         (self.number, self.orders, self.bridge) = (number, side.orders, bridge)
         self.eventLoop = side.loop
@@ -43,12 +44,12 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
     var _channelCore: any ChannelCore { self }
     var closeFuture: EventLoopFuture<Void> { self.ended.futureResult }
 
-    /// Bytes that were written and that the socket did not take yet, as far as is known.
+    /// The last known number of written bytes that the socket has not accepted yet.
     private var pendingBytes: Int { self.handedBytes - self.bridge.sentBytes.load(ordering: .relaxed) }
 
-    // MARK: - What happens at the socket
+    // MARK: - Socket events
 
-    /// Takes in what has happened, but for bytes: those go to the handler straight.
+    /// Handles an event from the socket. Received bytes bypass this method and go directly to the handler.
     func take(_ what: SocketNews.What) {
         guard self.isActive else { return }
         let pipeline = self.pipeline.syncOperations
@@ -75,18 +76,18 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
         self.handler = nil
         self.pipeline.syncOperations.fireChannelInactive()
         self.pipeline.syncOperations.fireChannelUnregistered()
-        // Whoever has closed it may still be on its way through the handlers.
+        // Remove the handlers later, because the call that closed the channel may still be running in the pipeline.
         self.eventLoop.assumeIsolated().execute {
             self.removeHandlers(pipeline: self.pipeline)
             self.ended.succeed()
         }
     }
 
-    // MARK: - What the handlers want
+    // MARK: - Outbound operations
 
     var isDrained: Bool { self.bridge.isExact && self.pendingBytes == 0 }
 
-    /// Whether so many more bytes may wait. Looks at the other processor's count only when it has to.
+    /// Whether `bytes` more may be buffered. It reads the counter that another CPU writes only when necessary.
     private func hasRoom(for bytes: Int) -> Bool {
         if self.handedBytes + bytes > self.roomUntil {
             self.roomUntil = self.bridge.sentBytes.load(ordering: .relaxed) + self.bridge.roomBytes
@@ -114,7 +115,7 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
         self.pipeline.syncOperations.fireChannelWritabilityChanged()
     }
 
-    /// The socket is flushed after everything that this turn writes.
+    /// Does nothing, because the socket is flushed after each turn's writes.
     func flush0() {}
 
     func close0(error: any Error, mode: CloseMode, promise: EventLoopPromise<Void>?) {
@@ -130,7 +131,7 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
         self.order(.read(isReading))
     }
 
-    // MARK: - What the library asks of a channel
+    // MARK: - Other channel requirements
 
     func localAddress0() throws -> SocketAddress { try self.known(self.localAddress) }
     func remoteAddress0() throws -> SocketAddress { try self.known(self.remoteAddress) }
@@ -140,14 +141,14 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
         return address
     }
 
-    // It is connected from the beginning, and read by itself.
+    // These operations are unsupported, because the channel is connected from the start and is read automatically.
     func register0(promise: EventLoopPromise<Void>?) { promise?.fail(ChannelError.operationUnsupported) }
     func registerAlreadyConfigured0(promise: EventLoopPromise<Void>?) { self.register0(promise: promise) }
     func bind0(to: SocketAddress, promise: EventLoopPromise<Void>?) { self.register0(promise: promise) }
     func connect0(to: SocketAddress, promise: EventLoopPromise<Void>?) { self.register0(promise: promise) }
     func triggerUserOutboundEvent0(_ event: Any, promise: EventLoopPromise<Void>?) { self.register0(promise: promise) }
     func read0() {}
-    // What no handler has taken is of no interest.
+    // Data and errors that no handler consumes are discarded.
     func channelRead0(_ data: NIOAny) {}
     func errorCaught0(error: any Error) {}
 
@@ -161,7 +162,7 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
         self.eventLoop.submit { try Options(channel: self).getOption(option) }
     }
 
-    /// Those that its handlers use.
+    /// The channel options that the handlers use.
     private struct Options: NIOSynchronousChannelOptions {
         let channel: BridgedChannel
 

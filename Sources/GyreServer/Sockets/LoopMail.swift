@@ -1,15 +1,16 @@
 import NIOCore
 
-/// What one loop has to say to another, handed over once a turn, so that a thread is woken for a whole batch.
+/// Sends messages from one loop to another in one batch per turn, so that the receiver is woken once per batch.
 ///
-/// Short bytes go along as copies in one buffer: one of their own would be counted and freed by two processors. Confined to the sending loop.
+/// Short payloads are copied into one shared buffer, because a separate buffer would be reference-counted and freed
+/// across two CPUs. Confined to the sending loop.
 final class LoopMail<Message: Sendable> {
     typealias Take = @Sendable ([Message], _ enclosed: UnsafeRawBufferPointer) -> Void
 
-    /// Has work done on the receiving loop.
+    /// Runs a closure on the receiving loop.
     typealias Receiver = (@escaping @Sendable () -> Void) -> Void
 
-    /// From so many bytes on a piece goes in a buffer of its own.
+    /// A payload of at least this size is sent in its own buffer.
     static var longBytes: Int { 4 << 10 }
 
     private let sender: any EventLoop
@@ -31,7 +32,7 @@ final class LoopMail<Message: Sendable> {
         self.didPost = didPost
     }
 
-    /// Keeps `message` until the sender's turn ends.
+    /// Queues `message` until the sender's turn ends.
     func send(_ message: consuming Message) {
         guard !self.isClosed else { return }
         // Tasks run after all sockets that were ready in this turn.
@@ -39,26 +40,26 @@ final class LoopMail<Message: Sendable> {
         self.waiting.append(message)
     }
 
-    /// Copies bytes for the message that is sent next, and says where the receiver finds them.
+    /// Copies the payload of the next message into the shared buffer, and returns its range there.
     func enclose(_ bytes: UnsafeRawBufferPointer) -> Range<Int> {
         let start = self.enclosed.count
         if !self.isClosed { self.enclosed.append(contentsOf: bytes.assumingMemoryBound(to: UInt8.self)) }
         return start..<self.enclosed.count
     }
 
-    /// Takes nothing more; what waits still leaves.
+    /// Posts the queued messages and accepts no more.
     func close() {
         self.post()
         self.isClosed = true
     }
 
-    /// Hands over now what waits.
+    /// Posts the queued messages now.
     func post() {
         guard !self.waiting.isEmpty else { return }
         let (batch, enclosed) = (self.waiting, self.enclosed)
         (self.waiting, self.enclosed) = ([], [])
         self.waiting.reserveCapacity(batch.count)
-        // Batches differ in size, and one that outgrows its room is copied.
+        // Batch sizes vary, so keep spare capacity to avoid reallocation.
         self.enclosed.reserveCapacity(max(enclosed.count, min(enclosed.capacity, 28 << 10)))
         self.receiver { [take] in enclosed.withUnsafeBytes { take(batch, $0) } }
         self.didPost()

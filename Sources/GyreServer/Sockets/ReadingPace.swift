@@ -1,35 +1,34 @@
-/// How long a thread for sockets rests after it has handed over what it read, so that it finds more the next time.
+/// Decides how long a socket thread sleeps after it hands over its input, so that its next batch is larger.
 ///
-/// Waking two threads for one request costs a fifth of what the request does. But a rest delays answers, and with them the next request of a
-/// client that waits for its answer. So it is short beside the time between two requests of a connection, and only a crowd that asks fast
-/// makes it worth while. Pure value.
+/// Waking two threads for one request costs a fifth as much as the request itself. However, sleeping delays replies,
+/// and therefore the next request of a client that waits for its reply. The sleep is thus short compared with the
+/// interval between a connection's requests, and pays off only with many fast clients.
 package struct ReadingPace {
-    /// The pace follows what came in the last span of so many microseconds.
+    /// The minimum length of a measurement span, in microseconds. The sleep is based on the previous span.
     private static let spanLeast = 4_000
     private static let restMost = 250
-    /// A rest takes at most this part of the mean time between two reads of one connection.
+    /// A sleep lasts at most the mean interval between a connection's reads, divided by this number.
     private static let restPart = 4
-    /// A rest that gathers fewer reads is not taken.
+    /// The thread does not sleep if that would gather fewer reads than this.
     private static let gainLeast = 5
-    /// Linux may let a thread sleep so much longer than it asks for (`PR_SET_TIMERSLACK`).
+    /// Linux may extend a sleep by this many microseconds (`PR_SET_TIMERSLACK`).
     private static let slack = 50
 
     private var span = 1
     private var spanBegan = 0
-    /// By the number of a connection, the span in which it was read last.
+    /// The span in which each connection was last read, indexed by connection number.
     private var lastSpans: [Int] = []
-    /// In this span: connections that were read, their reads, and how many of those are handed over.
+    /// Counts for the current span: the connections that were read, their reads, and the reads that were handed over.
     private var connections = 0
     private var reads = 0
     private var readsHanded = 0
-    /// By the span before: how long a rest is, and how many reads it gathers.
+    /// The sleep time and the number of reads that it is expected to gather, based on the previous span.
     private var rest = 0
     private var gain = 0
 
-    /// Nothing was read yet.
     package init() {}
 
-    /// Bytes have come over a connection; their numbers are small, and used again.
+    /// Records a read from a connection. Connection numbers must be small and reused, because they index an array.
     package mutating func noteRead(of number: Int) {
         self.reads += 1
         while self.lastSpans.count <= number { self.lastSpans.append(0) }
@@ -38,7 +37,8 @@ package struct ReadingPace {
         self.connections += 1
     }
 
-    /// What was read is handed over. Says how long to sleep; both in microseconds, `now` on the monotonic clock.
+    /// Records that the input was handed over at the monotonic time `now`, and returns how long to sleep. Both are in
+    /// microseconds.
     package mutating func handOver(at now: Int) -> Int {
         let found = self.reads - self.readsHanded
         let took = now - self.spanBegan
@@ -48,7 +48,7 @@ package struct ReadingPace {
             (self.span, self.spanBegan, self.connections, self.reads) = (self.span + 1, now, 0, 0)
         }
         self.readsHanded = self.reads
-        // A thread that finds as much again as its last rest has gathered has no time for the next.
+        // A thread that finds twice as many reads as a sleep gathers is too busy to sleep.
         return self.gain >= Self.gainLeast && found < 2 * self.gain ? max(0, self.rest - Self.slack) : 0
     }
 }

@@ -2,15 +2,15 @@ import Glibc
 import NIOCore
 import Synchronization
 
-/// What goes between the node's loop and one that has sockets. Each has a side of its own, and both know a connection by a number, so that
-/// a request touches no object on two processors.
+/// Connects the node's loop with one socket loop. Each loop has its own side, and they identify connections by number,
+/// so that a request touches no object from two CPUs.
 struct SocketDesk: Sendable {
     let sockets: SocketSide
     let node: NodeSide
 
     init(_ loop: any EventLoop, _ inbox: LoopInbox, _ memory: MemoryBudget) {
         let (sockets, node) = (SocketSide(loop, memory), NodeSide(inbox.loop, memory))
-        // Weak, or the sides would keep themselves and each other for ever.
+        // Capture weakly to avoid a retain cycle between the sides.
         sockets.news = LoopMail(
             from: loop, to: inbox.submit, take: { node.take($0, $1) }, didPost: { [weak sockets] in sockets?.rest() })
         node.orders = LoopMail(from: inbox.loop, to: loop.execute) { [weak sockets] in sockets?.carryOut($0, $1) }
@@ -18,10 +18,11 @@ struct SocketDesk: Sendable {
     }
 }
 
-/// The sockets of one loop. `@unchecked Sendable`: once its desk is made, what changes is touched on that loop only.
+/// The sockets of one loop. `@unchecked Sendable`: once its desk is created, the mutable state is accessed only on that
+/// loop.
 final class SocketSide: @unchecked Sendable {
     let loop: any EventLoop
-    /// Where bytes on their way to the node are counted.
+    /// The budget to which bytes in transit to the node's loop are charged.
     let memory: MemoryBudget
     fileprivate(set) var news: LoopMail<SocketNews>?
     var pace = ReadingPace()
@@ -30,23 +31,24 @@ final class SocketSide: @unchecked Sendable {
 
     fileprivate init(_ loop: any EventLoop, _ memory: MemoryBudget) { (self.loop, self.memory) = (loop, memory) }
 
-    /// Gives a socket its number.
+    /// Registers a socket and returns its number.
     func add(_ end: SocketEnd) -> Int {
         let number = self.free.popLast() ?? self.ends.count
         if number == self.ends.count { self.ends.append(end) } else { self.ends[number] = end }
         return number
     }
 
-    /// A socket is closed. Orders for it may be on their way, so nobody gets its number before the node has said that there are no more.
+    /// Removes a closed socket. Orders for it may still be in transit, so its number is not reused until the node's
+    /// loop sends `forget`.
     func remove(_ number: Int) { self.ends[number] = nil }
 
-    /// Blocks the loop for a moment where that pays.
+    /// Sleeps briefly if `ReadingPace` finds that worthwhile.
     fileprivate func rest() {
         let microseconds = self.pace.handOver(at: Int(NIODeadline.now().uptimeNanoseconds / 1_000))
         if microseconds > 0 { usleep(UInt32(microseconds)) }
     }
 
-    /// Does what the node's loop has said in one of its turns.
+    /// Executes the orders from one turn of the node's loop.
     fileprivate func carryOut(_ orders: [SocketOrder], _ enclosed: UnsafeRawBufferPointer) {
         var dirty: [SocketEnd] = []
         for order in orders {
@@ -62,19 +64,20 @@ final class SocketSide: @unchecked Sendable {
     }
 }
 
-/// Their connections on the node's loop. `@unchecked Sendable`: once its desk is made, what changes is touched on that loop only.
+/// The channels on the node's loop for the sockets of one `SocketSide`. `@unchecked Sendable`: once its desk is
+/// created, the mutable state is accessed only on the node's loop.
 final class NodeSide: @unchecked Sendable {
     let loop: any EventLoop
     fileprivate(set) var orders: LoopMail<SocketOrder>?
     private let memory: MemoryBudget
     private var channels: [BridgedChannel?] = []
-    /// The short bytes that came last; new memory is needed only while a handler still has some of them.
+    /// The buffer for the latest short payloads. It is reallocated only if a handler still retains a slice of it.
     private var short = ByteBuffer()
     private static let sharedBytes = 2 << 10
 
     fileprivate init(_ loop: any EventLoop, _ memory: MemoryBudget) { (self.loop, self.memory) = (loop, memory) }
 
-    /// Takes in what has happened in one turn of the sockets' loop.
+    /// Handles the events from one turn of the socket loop.
     fileprivate func take(_ batch: [SocketNews], _ enclosed: UnsafeRawBufferPointer) {
         var shell: NodeShell?
         var copied = 0..<0
@@ -85,7 +88,8 @@ final class NodeSide: @unchecked Sendable {
             switch news.what {
             case .receivedShort(let range):
                 if range.upperBound > copied.upperBound {
-                    // Those of the next few along: one buffer for all, and so small that it hurts nobody when a request keeps it.
+                    // Copy the next few payloads into the same buffer. It is small, so a request that retains it wastes
+                    // little.
                     copied = (range.lowerBound..<enclosed.count).prefix(max(range.count, Self.sharedBytes))
                     if self.short.capacity > 4 * copied.count { self.short = ByteBuffer() }
                     self.short.clear(minimumCapacity: copied.count)
@@ -104,23 +108,23 @@ final class NodeSide: @unchecked Sendable {
             case .waiting, .event, .failed, .writable: self.channels[news.number]?.take(news.what)
             }
         }
-        // Left to the loop's end of the turn, answers would wait behind all batches that have come since, and then nobody would be asking.
+        // Flush now. Otherwise the replies would wait for all later batches, and the clients would sit idle meanwhile.
         shell?.flush()
         self.orders?.post()
     }
 }
 
-/// What both loops know of one connection.
+/// The state of one connection that both loops share.
 final class SocketBridge: Sendable {
     /// Bytes that may wait to be sent before the connection counts as not writable.
     let roomBytes: Int
-    /// Makes the handler on the node's loop; nil when nobody is served any more.
+    /// Creates the handler on the node's loop. Returns nil if the node has stopped.
     let make: @Sendable () -> (any AnsweringConnection)?
     let local: SocketAddress?
     let remote: SocketAddress?
-    /// Bytes that have left the process, as the socket's side saw it last.
+    /// The bytes that have been sent, as last observed by the socket's loop.
     let sentBytes = Atomic<Int>(0)
-    /// Whether those are never too many. Behind encryption short answers are taken to have left.
+    /// Whether `sentBytes` is never an overestimate. With TLS, short replies are assumed to have been sent.
     let isExact: Bool
 
     init(
@@ -132,22 +136,22 @@ final class SocketBridge: Sendable {
     }
 }
 
-/// What happens at a socket.
+/// An event from a socket, for the node's loop.
 struct SocketNews: Sendable {
     enum What: Sendable {
         case opened(SocketBridge)
-        /// Bytes have come, and lie there in the mail.
+        /// Bytes were received, and are at this range of the batch's shared buffer.
         case receivedShort(Range<Int>)
-        /// More have, which are counted until they arrive.
+        /// A longer payload was received. It is charged to the memory budget until it is delivered.
         case received(ByteBuffer)
-        /// The socket reads no more before a `SocketOrder.What.goOn`.
+        /// The socket has stopped reading until it receives `SocketOrder.What.goOn`.
         case waiting
         /// A user event.
         indirect case event(any Sendable)
         case failed(any Error)
         /// There is room to write again.
         case writable
-        /// The last.
+        /// The socket has closed. This is its last event.
         case closed
     }
 
@@ -155,19 +159,19 @@ struct SocketNews: Sendable {
     let what: What
 }
 
-/// What a socket is to do.
+/// An instruction for a socket, from the node's loop.
 struct SocketOrder: Sendable {
     enum What: Sendable {
-        /// Send the bytes that lie there in the mail.
+        /// Send the bytes at this range of the batch's shared buffer.
         case writeShort(Range<Int>)
-        /// Send bytes, and say when there is room again if that is wanted.
+        /// Send the bytes. With `wantsRoom`, report `writable` when there is room again.
         indirect case write(ByteBuffer, EventLoopPromise<Void>?, wantsRoom: Bool)
-        /// Read on after waiting.
+        /// Resume reading after `SocketNews.What.waiting`.
         case goOn
-        /// Read, or leave what comes in the socket.
+        /// Enable or disable reading.
         case read(Bool)
         case close
-        /// The last, and the answer to `SocketNews.What.closed`.
+        /// Acknowledges `SocketNews.What.closed`. This is the last order for a socket.
         case forget
     }
 

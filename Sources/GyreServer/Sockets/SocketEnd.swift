@@ -3,32 +3,32 @@ import GyreTLS
 import NIOCore
 import Synchronization
 
-/// Stands last on a socket whose connection is handled on the node's loop. Confined to the socket's loop.
+/// The last handler of a socket whose connection is served on the node's loop. Confined to the socket's loop.
 final class SocketEnd: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Bytes that may be on their way to the node's loop before the socket is read on.
+    /// Reading pauses after this many bytes, until the node's loop acknowledges them.
     private static let windowBytes = 256 << 10
-    /// How often is looked how much of a long answer has left.
+    /// The interval at which the progress of a long reply is checked.
     private static let lookInterval = TimeAmount.seconds(1)
 
     private let bridge: SocketBridge
     private let side: SocketSide
     private let outlet: (any Outlet)?
-    /// What both loops call it, while it is open.
+    /// The number by which both loops identify the connection, or nil once it is closed.
     private var number: Int?
     private var context: ChannelHandlerContext?
-    /// Bytes that came since the node's loop has answered.
+    /// The bytes received since the last acknowledgment from the node's loop.
     private var unansweredBytes = 0
     private var waitsForAnswer = false
     private var isToRead = true
     private var writtenBytes = 0
     private var wantsRoom = false
     private var isDirty = false
-    /// What the channel says, kept here since every flush asks for it.
+    /// The channel's writability, cached because every flush checks it.
     private var isWritable = true
-    /// Whether somebody wants to know exactly how much has left.
+    /// Whether the next flush must determine exactly how many bytes have been sent.
     private var mustLook = false
     private var unseenBytes = 0
     private var isLooking = false
@@ -41,7 +41,7 @@ final class SocketEnd: ChannelInboundHandler {
         if let number = self.number { self.side.news?.send(SocketNews(number: number, what: what)) }
     }
 
-    // MARK: - What happens
+    // MARK: - Socket events
 
     func channelActive(context: ChannelHandlerContext) {
         self.context = context
@@ -77,7 +77,7 @@ final class SocketEnd: ChannelInboundHandler {
         self.setReading()
     }
 
-    /// Nobody stands behind it who would want to know.
+    /// The event is not forwarded, because no handler follows.
     func channelReadComplete(context: ChannelHandlerContext) {}
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -97,9 +97,9 @@ final class SocketEnd: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { self.tell(.failed(error)) }
 
-    // MARK: - What is to be done
+    // MARK: - Orders
 
-    /// True for the first thing to be flushed.
+    /// Executes an order. Returns true for the first order that requires a flush.
     func carryOut(_ order: SocketOrder.What, _ enclosed: UnsafeRawBufferPointer) -> Bool {
         switch order {
         case .writeShort(let range):
@@ -135,7 +135,7 @@ final class SocketEnd: ChannelInboundHandler {
     private func write(_ bytes: ByteBuffer, _ promise: EventLoopPromise<Void>?) {
         guard let promise else { return self.context?.write(self.wrapOutboundOut(bytes), promise: nil) ?? () }
         self.mustLook = true
-        // Whoever is told that these have left looks at how much has.
+        // Update `sentBytes` first, because the promise's callback reads it.
         self.context?.write(self.wrapOutboundOut(bytes)).assumeIsolated().whenComplete { result in
             self.noteProgress()
             promise.completeWith(result)
@@ -151,7 +151,7 @@ final class SocketEnd: ChannelInboundHandler {
         self.isDirty = false
         self.context?.flush()
         if self.outlet?.isDrained == false { self.mustLook = true }
-        // A socket takes short answers at once, unless its client is slow, which shows before long.
+        // Short replies are assumed to be sent at once. A slow client is soon detected by one of these conditions.
         if self.mustLook || !self.isWritable || self.wantsRoom || self.unseenBytes >= ConnectionOutput.lookBytes {
             self.noteProgress()
         } else {
@@ -159,7 +159,7 @@ final class SocketEnd: ChannelInboundHandler {
         }
     }
 
-    /// Lets the node's loop see how much has left, and tells it when it waits for room.
+    /// Publishes the number of sent bytes, and notifies the node's loop if it is waiting for room.
     private func noteProgress() {
         guard let context = self.context else { return }
         let pending = context.pendingBytes

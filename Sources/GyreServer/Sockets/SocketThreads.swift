@@ -2,29 +2,33 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// The threads that read, write and encrypt for Redis clients, so that the node's loop has the node's work alone (`--io-threads`).
+/// The threads that do I/O and encryption for Redis clients (`--io-threads`), which leaves the node's loop to the node.
 ///
-/// The handlers of connections stay on the node's loop, each on a `BridgedChannel`; the socket has a `SocketEnd`. Connections of peers, and those
-/// that many callers of a `GyreClient` share, are few and always busy: they lose more by the way from thread to thread than they win.
-/// Sendable: each part is touched on its own loop.
+/// The handler of each connection stays on the node's loop, on a `BridgedChannel`, and its socket has a `SocketEnd`.
+/// Connections of peers and of a shared `GyreClient` do not use these threads. They are few and always busy, so the
+/// handoff between threads would cost more than it saves.
+///
+/// Sendable: each part is accessed only on its own loop.
 final class SocketThreads: Sendable {
-    /// With these processors and more, the node's own thread is what there is too little of.
+    /// With at least this many CPUs, the node's own thread is the bottleneck.
     private static let processorsMin = 8
-    /// Where there are fewer, encryption has one thread for a crowd. Thousands of clients that come or go at once would hold up all others,
-    /// and so many connections the node's loop serves better itself.
+    /// With fewer CPUs, the node's loop serves this many TLS connections itself, which is faster. One thread serves the
+    /// rest, so that thousands of clients that connect or disconnect at once do not delay the others.
     private static let fewConnections = 128
 
-    /// Where sockets are opened.
+    /// The event loops that own the sockets.
     let group: MultiThreadedEventLoopGroup
     private let desks: [SocketDesk]
     private let nodeLoop: any EventLoop
-    /// Connections that stay on the node's loop while there are no more.
+    /// The number of connections that are served on the node's loop before these threads are used.
     private let nearMax: Int
     private let nearCount = Atomic<Int>(0)
-    /// The listener of the node's loop, and the same one on these threads: one of them accepts.
+    /// Two listeners for the same socket, on the node's loop (`near`) and on these threads (`far`). Only one accepts at
+    /// a time.
     private let listeners = Mutex<(near: any Channel, far: any Channel)?>(nil)
 
-    /// Starts `count` threads for the node behind `inbox`, or as many as suit the machine; nil for none.
+    /// Starts `count` threads for the node of `inbox`, or a number that suits the machine if `count` is nil. Returns
+    /// nil if that number is zero.
     convenience init?(
         count: Int?, processors: Int, isEncrypted: Bool, for inbox: LoopInbox, _ memory: MemoryBudget
     ) {
@@ -43,25 +47,26 @@ final class SocketThreads: Sendable {
         self.nearMax = nearMax
     }
 
-    /// How many threads there are.
+    /// The number of threads.
     var count: Int { self.desks.count }
 
-    /// Whether all connections are served here.
+    /// Whether these threads serve all Redis connections.
     var haveAll: Bool { self.nearMax == 0 }
 
-    /// Lets `far` accept while `near` has as many connections as it may.
+    /// Registers the listeners, so that `far` accepts while the node's loop has `nearMax` connections.
     func share(near: any Channel, far: any Channel) { self.listeners.withLock { $0 = (near, far) } }
 
     private func countNear(_ change: Int) {
         let count = self.nearCount.wrappingAdd(change, ordering: .relaxed).newValue
-        // The step over the limit, in either direction.
+        // Switch listeners only when the count crosses the limit, in either direction.
         guard count == (change > 0 ? self.nearMax : self.nearMax - 1), let (near, far) = self.listeners.withLock({ $0 })
         else { return }
         _ = near.setOption(.autoRead, value: change < 0)
         _ = far.setOption(.autoRead, value: change > 0)
     }
 
-    /// The side that the new socket `channel` belongs to; nil for one on the node's loop, which is counted.
+    /// The side to which the new socket `channel` belongs. For a socket on the node's loop, it counts the connection
+    /// and returns nil.
     func admit(_ channel: any Channel) -> SocketSide? {
         if let desk = self.desks.first(where: { $0.sockets.loop === channel.eventLoop }) { return desk.sockets }
         self.countNear(1)
@@ -69,7 +74,8 @@ final class SocketThreads: Sendable {
         return nil
     }
 
-    /// Ends them with all their connections. What the node's loop has said before still leaves.
+    /// Stops the threads and closes their connections. Orders that the node's loop has already queued are still
+    /// delivered.
     func close() async {
         _ = try? await self.nodeLoop.submit { for desk in self.desks { desk.node.orders?.close() } }.get()
         try? await self.group.shutdownGracefully()
