@@ -30,7 +30,6 @@ package enum MetricCatalogue {
         ("The HTTP listener", http),
     ]
 
-    /// All families.
     package static let families: [MetricFamily] = topics.flatMap(\.families)
 
     /// A counter without labels.
@@ -38,7 +37,6 @@ package enum MetricCatalogue {
         MetricFamily("gyre_\(name)_total", .counter, unit: unit, help)
     }
 
-    /// A gauge.
     private static func gauge(_ name: String, _ unit: String, by label: String? = nil, _ help: String) -> MetricFamily {
         MetricFamily("gyre_\(name)", .gauge, unit: unit, labels: label.map { [$0] } ?? [], help)
     }

@@ -1,10 +1,10 @@
-/// What one metric is called, what it counts, and in which unit. Pure value; safe from any thread.
+/// The name, kind, unit and description of one metric.
 package struct MetricFamily: Hashable, Sendable {
     /// The kinds of the Prometheus text format that Gyre uses. Raw values are the words of its `# TYPE` lines.
     package enum Kind: String, Hashable, Sendable {
-        /// Only grows; zero at the start of the process.
+        /// A value that starts at zero with the process and only increases.
         case counter
-        /// Goes up and down.
+        /// A value that can increase and decrease.
         case gauge
         /// Counts of observations in fixed buckets, with their sum.
         case histogram
@@ -12,7 +12,6 @@ package struct MetricFamily: Hashable, Sendable {
 
     /// The name in scrapes: `gyre_`, lower-case words, the unit, and `_total` for counters.
     package let name: String
-    /// Its kind.
     package let kind: Kind
     /// The unit of the numbers, in the plural, such as `seconds` or `requests`.
     package let unit: String
@@ -23,7 +22,6 @@ package struct MetricFamily: Hashable, Sendable {
     /// The upper bounds of a histogram's buckets, ascending; empty for the other kinds.
     package let bounds: [Double]
 
-    /// Joins the parts.
     package init(
         _ name: String, _ kind: Kind, unit: String, labels: [String] = [], bounds: [Double] = [], _ help: String
     ) {
@@ -37,10 +35,10 @@ package struct MetricFamily: Hashable, Sendable {
     }
 }
 
-/// Takes many observations of a histogram at once, which the loop of a node has counted for a second.
+/// A histogram that accepts many observations at once, such as those that a node has counted in one second.
 ///
-/// A recorder of another backend is not one of these; whoever hands over then records bucket by bucket.
+/// The recorders of other backends do not conform, so the caller must record their observations one by one.
 package protocol BulkRecorder: AnyObject, Sendable {
-    /// Adds `counts[i]` observations to bucket `i` (the last one is above all bounds), which together are `sum`.
+    /// Adds `counts[i]` observations to bucket `i`, and `sum` to their total. The last bucket is above all bounds.
     func add(counts: [UInt64], sum: Double)
 }

@@ -1,15 +1,14 @@
 import CoreMetrics
 import Synchronization
 
-/// One name with one set of labels: a number, or the numbers of a histogram.
+/// One time series, identified by a name and a set of labels. It holds a number or a histogram.
 protocol MetricSeries: AnyObject, Sendable {
-    /// The kind of its family.
     var kind: MetricFamily.Kind { get }
-    /// Appends its lines.
+    /// Appends the series in the Prometheus text format.
     func write(_ name: String, labels: String, into out: inout String)
 }
 
-/// A counter of whole numbers. Sendable: atomic.
+/// An integer counter. Sendable: the value is atomic.
 final class CounterSeries: MetricSeries, CounterHandler {
     private let value = Atomic<Int64>(0)
 
@@ -24,7 +23,7 @@ final class CounterSeries: MetricSeries, CounterHandler {
     }
 }
 
-/// A counter of fractions. Sendable: locked.
+/// A floating-point counter. Sendable: a lock protects the value.
 final class FractionSeries: MetricSeries, FloatingPointCounterHandler {
     private let value = Mutex(0.0)
 
@@ -39,7 +38,7 @@ final class FractionSeries: MetricSeries, FloatingPointCounterHandler {
     }
 }
 
-/// A number that goes up and down. Sendable: locked.
+/// A gauge. Sendable: a lock protects the value.
 final class GaugeSeries: MetricSeries, MeterHandler, RecorderHandler {
     private let value = Mutex(0.0)
 
@@ -62,7 +61,7 @@ final class GaugeSeries: MetricSeries, MeterHandler, RecorderHandler {
     }
 }
 
-/// Counts in fixed buckets, and a sum. Sendable: locked.
+/// A histogram with fixed buckets and a sum. Sendable: a lock protects the values.
 final class HistogramSeries: MetricSeries, RecorderHandler, TimerHandler, BulkRecorder {
     private let bounds: [Double]
     private let numbers: Mutex<Numbers>

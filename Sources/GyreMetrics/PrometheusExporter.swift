@@ -1,12 +1,15 @@
 package import CoreMetrics
 import Synchronization
 
-/// A backend of swift-metrics that keeps numbers in memory and writes them in the Prometheus text format, version 0.0.4.
+/// A swift-metrics backend that keeps its values in memory and exports them in the Prometheus text format, version
+/// 0.0.4.
 ///
-/// Sendable. The series are kept in one locked table; a series itself is updated without that lock. At most `seriesMax`
-/// series exist: what is made beyond counts into nothing, and `gyre_metrics_series_refused_total` says how often that was.
+/// At most `seriesMax` series exist. Further series discard their values, and are counted in
+/// `gyre_metrics_series_refused_total`.
+///
+/// Sendable: a lock protects the table of series. Updating a series does not take that lock.
 package final class PrometheusExporter: MetricsFactory, Sendable {
-    /// Series that are kept at most; a histogram with its buckets counts as one.
+    /// The maximum number of series. A histogram with all its buckets counts as one.
     package static let seriesMax = 4_096
 
     private let families: [String: MetricFamily]
@@ -28,7 +31,7 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
         var refused: UInt64 = 0
     }
 
-    /// An exporter that explains `families` and accepts others without an explanation.
+    /// Creates an exporter with the descriptions in `families`. Other metrics are exported without a `HELP` line.
     package init(families: [MetricFamily] = MetricCatalogue.families, seriesMax: Int = PrometheusExporter.seriesMax) {
         self.families = Dictionary(families.map { ($0.name, $0) }) { first, _ in first }
         self.seriesMax = seriesMax
@@ -36,24 +39,21 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
 
     // MARK: - MetricsFactory
 
-    /// A counter of whole numbers.
     package func makeCounter(label: String, dimensions: [(String, String)]) -> any CounterHandler {
         self.series(label, dimensions) { CounterSeries() } ?? NOOPMetricsHandler.instance
     }
 
-    /// A counter of fractions.
     package func makeFloatingPointCounter(
         label: String, dimensions: [(String, String)]
     ) -> any FloatingPointCounterHandler {
         self.series(label, dimensions) { FractionSeries() } ?? NOOPMetricsHandler.instance
     }
 
-    /// A number that goes up and down.
     package func makeMeter(label: String, dimensions: [(String, String)]) -> any MeterHandler {
         self.series(label, dimensions) { GaugeSeries() } ?? NOOPMetricsHandler.instance
     }
 
-    /// A histogram when it aggregates, else a gauge, as `Gauge` wants it.
+    /// Creates a histogram if `aggregate` is true. Otherwise it creates a gauge, which is how `Gauge` requests one.
     package func makeRecorder(
         label: String, dimensions: [(String, String)], aggregate: Bool
     ) -> any RecorderHandler {
@@ -70,15 +70,11 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
             ?? NOOPMetricsHandler.instance
     }
 
-    /// Takes the series out of the table; the handler goes on counting into nothing.
+    /// Removes the series from the table. The handler remains usable, but its values are no longer exported.
     package func destroyCounter(_ handler: any CounterHandler) { self.remove(handler) }
-    /// As for counters.
     package func destroyFloatingPointCounter(_ handler: any FloatingPointCounterHandler) { self.remove(handler) }
-    /// As for counters.
     package func destroyMeter(_ handler: any MeterHandler) { self.remove(handler) }
-    /// As for counters.
     package func destroyRecorder(_ handler: any RecorderHandler) { self.remove(handler) }
-    /// As for counters.
     package func destroyTimer(_ handler: any TimerHandler) { self.remove(handler) }
 
     // MARK: - Text
@@ -119,7 +115,8 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
         return known.isEmpty ? MetricCatalogue.defaultBounds : known
     }
 
-    /// The series of that name and these labels; nil when the table is full, or when it is of another kind.
+    /// Finds or creates the series with this name and these labels. Returns nil if the table is full, or if the
+    /// existing series is of another kind.
     private func series<Series: MetricSeries>(
         _ label: String, _ dimensions: [(String, String)], _ make: () -> Series
     ) -> Series? {

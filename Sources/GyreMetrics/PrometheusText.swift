@@ -1,6 +1,6 @@
 /// The rules of the Prometheus text format for names, labels and numbers.
 enum PrometheusText {
-    /// `name` with every character that the format does not allow made an underscore.
+    /// Replaces each character that is not allowed in a name with an underscore.
     static func name(_ name: String) -> String {
         var out = ""
         for scalar in name.unicodeScalars {
@@ -12,7 +12,7 @@ enum PrometheusText {
         return out.isEmpty ? "_" : out
     }
 
-    /// What stands between the braces, in the order given.
+    /// Formats the labels in the given order, without the enclosing braces.
     static func labels(_ dimensions: [(String, String)]) -> String {
         dimensions.map { "\(self.name($0.0))=\"\(self.value($0.1))\"" }.joined(separator: ",")
     }
@@ -44,7 +44,7 @@ enum PrometheusText {
         return out
     }
 
-    /// A number as Go reads it; whole ones without a point.
+    /// Formats a number in Go's syntax. Integers have no decimal point.
     static func number(_ value: Double) -> String {
         if value.isNaN { return "NaN" }
         if value.isInfinite { return value > 0 ? "+Inf" : "-Inf" }
@@ -52,7 +52,7 @@ enum PrometheusText {
         return "\(value)"
     }
 
-    /// One line.
+    /// Appends one sample line.
     static func write(_ name: String, _ labels: String, _ value: String, into out: inout String) {
         out += labels.isEmpty ? "\(name) \(value)\n" : "\(name){\(labels)} \(value)\n"
     }

@@ -8,24 +8,28 @@ package import NIOCore
     import Darwin
 #endif
 
-/// Stands first on a connection, and hands a single short write to the socket by itself while the channel has nothing to send.
+/// The first handler of a connection. It sends a single short write directly to the socket if the channel has nothing
+/// queued.
 ///
-/// The channel's queue costs a tenth of what a node's thread does for a request. Everything else goes through it: long writes, several before a
-/// flush, those with a promise, and what the socket does not take. So do errors, which the channel meets when it tries the same bytes. Where
-/// nothing is encrypted it is the connection's `Outlet`. Confined to the channel's loop.
+/// The channel's queue accounts for a tenth of the node thread's work per request. The queue still handles long writes,
+/// multiple writes before a flush, writes with a promise, and bytes that the socket does not accept. It also reports
+/// errors, which the channel encounters when it retries the same bytes.
+///
+/// On a plaintext connection, this handler is the `Outlet`. Confined to the channel's loop.
 package final class DirectWrites: ChannelOutboundHandler, Outlet {
     package typealias OutboundIn = ByteBuffer
 
-    /// The channel counts no bytes that are held here, so they have to be few.
+    /// The channel's backpressure does not count the bytes that are buffered here, so the limit must be low.
     private static let bytesMost = 32 << 10
 
-    /// The descriptor is the channel's while that is active: it closes the one and says the other before it calls anybody.
+    /// The descriptor is valid while the channel is active. The channel closes it and becomes inactive before it calls
+    /// any handler.
     private var socket: (channel: any Channel, descriptor: NIOBSDSocket.Handle)?
     private var buffered: ByteBuffer?
-    /// Whether the channel may have bytes, which nothing must overtake.
+    /// Whether the channel may have queued bytes, which a direct write must not overtake.
     private var isBehind = false
 
-    /// For one channel.
+    /// Creates a handler, which must not be shared between channels.
     package init() {}
 
     package func handlerAdded(context: ChannelHandlerContext) {
@@ -74,7 +78,7 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
 /// Calls `send` so that a closed socket does not raise `SIGPIPE`.
 private func sendWithoutSignal(_ bytes: UnsafeRawBufferPointer, to descriptor: NIOBSDSocket.Handle) -> Int {
     #if canImport(Darwin)
-        // NIO has turned the signal off for the socket.
+        // NIO has already disabled the signal for this socket.
         send(descriptor, bytes.baseAddress, bytes.count, 0)
     #else
         send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL))

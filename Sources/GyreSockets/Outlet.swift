@@ -1,15 +1,17 @@
 package import NIOCore
 
-/// A way out of a connection past its pipeline, for a handler that has flushed all that it wrote there. Confined to the connection's loop.
+/// Sends bytes on a connection, bypassing its pipeline. The caller must have flushed all its earlier writes to the
+/// pipeline. Confined to the connection's loop.
 package protocol Outlet: AnyObject {
-    /// Sends as many of the first bytes as can leave at once without overtaking any, and says how many. The rest is for the pipeline.
+    /// Sends as many leading bytes as possible without blocking or overtaking earlier output, and returns their number.
+    /// The caller must write the rest to the pipeline.
     func send(_ bytes: UnsafeRawBufferPointer) -> Int
-    /// Whether it is certain that the socket has taken all that was written so far, either way.
+    /// Whether the socket has certainly accepted all output so far, from both the outlet and the pipeline.
     var isDrained: Bool { get }
 }
 
 extension ByteBuffer {
-    /// Reads what `outlet` takes; true when nothing is left.
+    /// Sends the readable bytes through `outlet`, and consumes those that were sent. Returns true if none remain.
     package mutating func leave(through outlet: (any Outlet)?) -> Bool {
         guard let outlet else { return false }
         self.readWithUnsafeReadableBytes { outlet.send($0) }

@@ -27,7 +27,7 @@ package final class AtomicFile {
         case required
         /// With `Directories.syncIfSupported`.
         case ifSupported
-        /// Not at all. The caller commits many files and then syncs their directory once.
+        /// No sync. The caller commits many files and then syncs their directory once.
         case deferred
     }
 
@@ -35,7 +35,7 @@ package final class AtomicFile {
     package let descriptor: Int32
     private let path: String
     private let temporaryPath: String
-    /// Tells this temporary file from a later one with the same name.
+    /// Distinguishes this temporary file from a later one with the same name.
     private let inode: ino_t
     private var isPending = true
     private var pace = SyncPace()
@@ -52,7 +52,7 @@ package final class AtomicFile {
             temporaryPath = "\(path).\(UInt32.random(in: 0 ... .max)).part"
         }
         let descriptor = open(temporaryPath, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode_t(mode))
-        // The temporary name only helps the reader when something else has that name.
+        // The error names the temporary file only if the problem is that this name already exists.
         guard descriptor >= 0 else { throw FileError("create", errno == EEXIST ? temporaryPath : path) }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else {
@@ -82,7 +82,7 @@ package final class AtomicFile {
         try file.commit(directorySync: directorySync)
     }
 
-    /// Replaces the contents of an existing file of the user, and keeps its permissions.
+    /// Replaces the contents of an existing file, and keeps its permissions.
     package static func replace(_ path: String, with bytes: [UInt8]) throws(FileError) {
         var status = stat()
         guard stat(path, &status) == 0 else { throw FileError("write", path) }

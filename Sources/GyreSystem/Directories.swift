@@ -6,11 +6,11 @@
     import Darwin
 #endif
 
-/// Makes the entries of directories durable. A file that was created or renamed survives a power failure only after that.
+/// Syncs directories. A new or renamed file survives a power failure only after its directory has been synced.
 package enum Directories {
     /// The directory that contains `path`.
     package static func parent(of path: String) -> String {
-        // Searches bytes, because a slash and a combining mark after it are one `Character`.
+        // Search the bytes, because a slash followed by a combining mark is a single `Character`.
         let bytes = path.utf8
         guard let slash = bytes.lastIndex(of: UInt8(ascii: "/")) else { return "." }
         return slash == bytes.startIndex ? "/" : String(decoding: bytes[..<slash], as: UTF8.self)
@@ -28,7 +28,8 @@ package enum Directories {
     package static func syncIfSupported(_ path: String) throws(FileError) {
         do { try self.sync(path) } catch {
             switch error.code {
-            // A directory that can be written but not read cannot be opened for fsync. On Linux, sync waits for the writes.
+            // A directory without read permission cannot be opened for fsync. On Linux, `sync` waits for the writes
+            // instead.
             case EACCES: syncAllFileSystems()
             // Some network file systems have no fsync for directories.
             case EINVAL: break
@@ -38,5 +39,5 @@ package enum Directories {
     }
 }
 
-/// Inside `Directories`, a method hides the name of this system call.
+/// A wrapper for `sync`, which a method of the same name shadows inside `Directories`.
 private func syncAllFileSystems() { sync() }

@@ -8,8 +8,8 @@
 
 /// Reads and writes through a file descriptor. The calls block.
 package enum FileBytes {
-    /// What `descriptor` has left, `bytesMax + 1` bytes at most, so that a longer file can be told from one that just fits. Nil when it
-    /// cannot be read; `errno` says why.
+    /// Reads to the end of the file, but at most `bytesMax + 1` bytes, so that the caller can detect a file that is too
+    /// long. Returns nil on an error, with `errno` set.
     package static func read(_ descriptor: Int32, bytesMax: Int) -> [UInt8]? {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
@@ -42,7 +42,8 @@ package enum FileBytes {
     }
 }
 
-// Inside `FileBytes`, methods hide the names of these system calls, and the name of their module depends on the platform.
+// Wrappers for the system calls that methods of `FileBytes` shadow. The calls cannot be qualified, because the name of
+// their module depends on the platform.
 
 private func systemRead(_ descriptor: Int32, _ bytes: UnsafeMutableRawPointer?, _ count: Int) -> Int {
     read(descriptor, bytes, count)

@@ -24,7 +24,7 @@ package struct FileError: Error, CustomStringConvertible {
         self.reason = String(cString: strerror(code))
     }
 
-    /// An operation that the system would allow, but Gyre refuses.
+    /// A failure that Gyre detected itself, as opposed to a failed system call.
     package init(_ action: String, _ path: String, because reason: String) {
         self.action = action
         self.path = path

@@ -4,32 +4,32 @@
     import Foundation
 #endif
 
-/// One block of a PEM file (RFC 7468). Pure value.
+/// One block of a PEM file (RFC 7468).
 ///
-/// Read by hand because people bring files from everywhere: with text before the blocks, Windows line ends, lines of any length, or a mark
-/// for the byte order. TLS libraries take all of these, and what they take must not be refused here.
+/// Gyre has its own parser because real files vary. They may have text before the blocks, Windows line endings, lines
+/// of any length, or a byte order mark. TLS libraries accept all of these, so Gyre must accept them too.
 package struct PEMBlock: Hashable, Sendable {
     /// Why a file cannot be read.
     package enum Problem: Error, CustomStringConvertible {
-        /// A block has no end.
+        /// A block has no matching END line.
         case unfinished
-        /// What is between the marks is not Base64.
+        /// The text between the BEGIN and END lines is not valid Base64.
         case garbled
 
-        /// What follows the file's name.
+        /// The error message, which is meant to follow the file's name.
         package var description: String {
             self == .unfinished ? "contains a PEM block without an END line" : "contains a damaged PEM block"
         }
     }
 
-    /// The longest file; one of CAs may be that of a whole system, which has 200 KiB.
+    /// The maximum file size. A CA file may be a whole system bundle, which has about 200 KiB.
     package static let fileBytesMax = 4 << 20
 
-    /// What the marks say it is, such as `CERTIFICATE`.
+    /// The label in the BEGIN and END lines, such as `CERTIFICATE`.
     package let label: String
-    /// The bytes inside, in DER unless they are encrypted.
+    /// The decoded contents, which are DER unless they are encrypted.
     package let bytes: [UInt8]
-    /// Whether its label or a header says that a passphrase is needed.
+    /// Whether the label or a header shows that the block needs a passphrase.
     package let isEncrypted: Bool
 
     /// A block that is not encrypted.
@@ -43,19 +43,19 @@ package struct PEMBlock: Hashable, Sendable {
         self.isEncrypted = isEncrypted
     }
 
-    /// Whether it is a private key of some kind.
+    /// Whether the block is a private key of any kind.
     package var isKey: Bool { self.label.hasSuffix("PRIVATE KEY") }
 
-    /// The certificate in DER, if it is one.
+    /// The certificate in DER, or nil if the block is not a certificate.
     package var certificate: [UInt8]? {
         if self.label == "TRUSTED CERTIFICATE", self.bytes.count > 4, self.bytes.starts(with: [0x30, 0x82]) {
-            // Behind it OpenSSL notes what it is trusted for.
+            // Drop the trust settings that OpenSSL appends to the certificate.
             return Array(self.bytes.prefix(4 + (Int(self.bytes[2]) << 8 | Int(self.bytes[3]))))
         }
         return ["CERTIFICATE", "X509 CERTIFICATE"].contains(self.label) ? self.bytes : nil
     }
 
-    /// The blocks of a file in their order; what is between them does not count.
+    /// Parses the blocks of a file in order, ignoring any text between them.
     package static func blocks(in file: [UInt8]) throws(Problem) -> [PEMBlock] {
         var blocks: [PEMBlock] = []
         var open: (label: String, text: [UInt8], isEncrypted: Bool)?
@@ -80,7 +80,7 @@ package struct PEMBlock: Hashable, Sendable {
     }
 
     private static func trimmed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-        // Files that were joined have their marks in the middle.
+        // Concatenated files can have a byte order mark in the middle.
         var line = line.starts(with: [0xEF, 0xBB, 0xBF]) ? line.dropFirst(3) : line
         while let last = line.last, last == 32 || last == 9 { line = line.dropLast() }
         return line.drop { $0 == 32 || $0 == 9 }
@@ -94,7 +94,7 @@ package struct PEMBlock: Hashable, Sendable {
         return String(decoding: line.dropFirst(mark.utf8.count).dropLast(end.count), as: UTF8.self)
     }
 
-    /// The block as a file has it, its last line ended.
+    /// The block in PEM format, ending with a newline.
     package var text: String {
         let encoded = Array(Data(self.bytes).base64EncodedData())
         var lines = ["-----BEGIN \(self.label)-----"]

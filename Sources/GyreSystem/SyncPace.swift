@@ -16,10 +16,9 @@ package struct SyncPace {
     /// How many bytes may be written before the next sync; never 0.
     package private(set) var roomBytes = Self.stepBytes
 
-    /// Starts with nothing written.
     package init() {}
 
-    /// Notes that at most `roomBytes` were written, and syncs the file if no room is left. After a failure the caller must
+    /// Records a write of at most `roomBytes`, and syncs the file if no room is left. After a failure the caller must
     /// discard the file, because a later sync may report success for pages that were dropped.
     package mutating func noteWritten(_ bytes: Int, to descriptor: Int32, path: String) throws(FileError) {
         precondition(bytes <= self.roomBytes, "more was written than there was room for")

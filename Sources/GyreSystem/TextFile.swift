@@ -1,12 +1,12 @@
-/// Text as editors and shells save it. Pure functions.
+/// Decodes text files in the encodings that editors and shells produce.
 package enum TextFile {
     private static let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-    /// The text of a file in UTF-8, without the mark for the byte order that Windows puts in front. Behind such a mark it may be UTF-16, as
-    /// PowerShell writes it. Whatever else a file has is returned as it is, valid or not.
+    /// Returns the text of a file as UTF-8 without a byte order mark. UTF-16 with a byte order mark, which PowerShell
+    /// writes, is converted. Any other contents are returned unchanged, even if they are invalid.
     package static func utf8(_ file: [UInt8]) -> [UInt8] {
         var text = (self.fromUTF16(file) ?? file)[...]
-        // A tool that takes the mark for text writes another in front of it.
+        // There may be several marks, because a tool that treats the mark as text prepends another.
         while text.starts(with: self.mark) { text = text.dropFirst(self.mark.count) }
         return Array(text)
     }

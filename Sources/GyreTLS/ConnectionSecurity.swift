@@ -2,16 +2,15 @@ import NIOCore
 import NIOSSL
 import NIOTLS
 
-/// What is known of a connection before the first byte of its protocol; told to its handlers as a user event.
+/// The TLS state of a connection. Its handlers receive it as a user event before the first byte of the application
+/// protocol.
 package struct ConnectionSecurity: Sendable {
-    /// Whether it is encrypted.
     package var isEncrypted: Bool
-    /// The certificate that the other side showed, as DER; it comes from a trusted authority.
+    /// The certificate that the remote end presented, in DER. It was issued by a trusted CA.
     package var certificate: [UInt8]?
-    /// `TLSContexts.trust` of the handshake.
+    /// The value of `TLSContexts.trust` at the time of the handshake.
     package var trust: Int
 
-    /// Joins the parts.
     package init(isEncrypted: Bool, certificate: [UInt8]? = nil, trust: Int = 0) {
         self.trust = trust
         self.isEncrypted = isEncrypted
@@ -19,7 +18,8 @@ package struct ConnectionSecurity: Sendable {
     }
 }
 
-/// Stands behind the handler that encrypts, says `ConnectionSecurity` once both sides have agreed, and goes.
+/// Follows the TLS handler in the pipeline. When the handshake completes, it fires `ConnectionSecurity` and removes
+/// itself.
 final class TLSWitness: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

@@ -1,12 +1,12 @@
 import NIOCore
 import Synchronization
 
-/// Lets the handshakes of one event loop begin a few at a time: each computes for a good part of a millisecond, and a crowd that comes back at
-/// once would hold up everybody who is served.
+/// Paces the TLS handshakes of one event loop. Each takes a large fraction of a millisecond of CPU time, so a burst of
+/// reconnecting clients would otherwise delay all established connections.
 ///
 /// Confined to its loop.
 final class HandshakeQueue {
-    /// After so much work the loop goes on with other things first, for that long.
+    /// After `work` has been spent on handshakes, they pause for `rest`, so that the loop can serve other connections.
     private static let work = TimeAmount.milliseconds(3)
     private static let rest = TimeAmount.milliseconds(1)
 
@@ -17,7 +17,7 @@ final class HandshakeQueue {
 
     init(_ loop: any EventLoop) { self.loop = loop }
 
-    /// Calls `handshake` at once or a little later, in the order of coming.
+    /// Calls `handshake` now or after a pause, in order of arrival.
     func begin(_ handshake: @escaping () -> Void) {
         self.waiting.append(handshake)
         if !self.isResting { self.goOn() }
@@ -39,14 +39,14 @@ final class HandshakeQueue {
     }
 }
 
-/// The queue of each loop on which connections are served. Sendable: a lock; each queue is touched on its own loop alone.
+/// One `HandshakeQueue` per event loop. Sendable: a lock protects the table, and each queue is used only on its own
+/// loop.
 package final class HandshakeQueues: Sendable {
     private let queues = Mutex<[ObjectIdentifier: NIOLoopBound<HandshakeQueue>]>([:])
 
-    /// None yet.
     package init() {}
 
-    /// That of `loop`, on which this is called.
+    /// The queue of `loop`. This must be called on that loop.
     func queue(of loop: any EventLoop) -> HandshakeQueue {
         self.queues.withLock { queues in
             if let known = queues[ObjectIdentifier(loop)] { return known }

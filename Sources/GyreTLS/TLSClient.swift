@@ -11,14 +11,15 @@ import Synchronization
     import Darwin
 #endif
 
-/// Makes the handlers of encrypted connections to nodes, and takes renewed files. Sendable: a lock around what was read.
+/// Creates the TLS handlers for client connections to nodes, and reloads renewed certificate files. Sendable: a lock
+/// protects the cached context.
 package final class TLSClient: Sendable {
     private struct Read {
         var stamps: [Stamp]
         var context: NIOSSLContext
     }
 
-    /// What changes with a file, through links.
+    /// The metadata that reveals a change of a file. Symbolic links are followed.
     private struct Stamp: Equatable {
         var inode: UInt
         var seconds: Int
@@ -30,19 +31,22 @@ package final class TLSClient: Sendable {
     private let certificate: (chain: String, key: String)?
     private let read = Mutex<Read?>(nil)
 
-    /// Reads nothing yet.
+    /// The files are not read until the first connection.
+    ///
     /// - Parameters:
-    ///   - authorities: a file of those that nodes' certificates must come from; nil for those that the system trusts.
-    ///   - certificate: the files of the client's own certificate and its key, for nodes that know users by them.
+    ///   - authorities: The file of CAs that are trusted to sign node certificates, or nil for the system's CAs.
+    ///   - certificate: The files of the client's certificate and key, for authentication by certificate.
     package init(authorities: String?, certificate: (chain: String, key: String)?) {
         self.authorities = authorities
         self.certificate = certificate
     }
 
-    /// What makes a connection to `host` encrypted, to be added before the handler that speaks.
-    /// - Throws: `TLSFileError` when a file cannot be used.
+    /// The handlers that encrypt a connection to `host`. Add them before the protocol handler.
+    ///
+    /// - Throws: `TLSFileError` if a file cannot be used.
     package func handlers(for host: String) throws -> [any ChannelHandler] {
-        // A name in the certificate is compared with this one; of an address, with the one that the connection has.
+        // The certificate is verified against the host name, or for an IP address against the connection's remote
+        // address.
         let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
         return [try NIOSSLClientHandler(context: try self.context(), serverHostname: isAddress ? nil : host)]
     }
@@ -57,7 +61,7 @@ package final class TLSClient: Sendable {
                 read = Read(stamps: stamps, context: context)
                 return context
             } catch {
-                // Files that are being renewed are not whole for a moment.
+                // Keep the old context, because files are briefly incomplete while they are being renewed.
                 if let read { return read.context }
                 throw error
             }
@@ -125,9 +129,9 @@ package final class TLSClient: Sendable {
     }
 }
 
-/// A file that is to hold a certificate or a key and does not.
+/// A certificate or key file is unreadable or invalid.
 package struct TLSFileError: Error, CustomStringConvertible {
-    /// The file and the cause, for a person.
+    /// The path and the cause.
     package let description: String
 
     init(_ path: String, _ cause: String) { self.description = "\(path) \(cause)" }

@@ -1,26 +1,28 @@
 package import NIOCore
 package import NIOSSL
 
-/// A certificate with its key and the authorities that are trusted, ready for both sides of a connection.
+/// The server and client TLS contexts for a certificate, its key and the trusted CAs.
 ///
-/// Sendable: contexts are never changed once they are made.
+/// Sendable: the contexts are immutable.
 package struct TLSContexts: Sendable {
-    /// For connections that others open.
+    /// The context for inbound connections.
     package let server: NIOSSLContext
-    /// For connections to other nodes. Who is at the other end is said by its certificate's URI, not by its host name.
+    /// The context for connections to other nodes. A peer is identified by the URI in its certificate, not by its host
+    /// name.
     package let peer: NIOSSLContext
 
-    /// Counts how often an authority was dropped before these were made.
+    /// The generation of the set of trusted CAs. It increases each time that a CA is removed.
     package let trust: Int
 
-    /// For TLS 1.2: forward secrecy and no CBC, as TLS 1.3 has it anyway.
+    /// The cipher suites for TLS 1.2. Like those of TLS 1.3, they have forward secrecy and do not use CBC.
     static let ciphers = "ECDHE+AESGCM:ECDHE+CHACHA20"
-    /// How long the end of a connection may take to be agreed on.
+    /// How long the TLS shutdown may take.
     static let shutdownTimeout = TimeAmount.seconds(1)
 
-    /// Reads `chain` in DER, the own certificate first, its `key` in PEM, and the `authorities` in DER that certificates of others must come
-    /// from.
-    /// - Throws: what the library says of bytes that it cannot read, or of a key that does not fit.
+    /// Creates the contexts. `chain` is in DER and begins with the local certificate, and `key` is in PEM.
+    /// `authorities` are the trusted CA certificates in DER.
+    ///
+    /// - Throws: The TLS library's error if the input is invalid or the key does not match.
     package init(chain: [[UInt8]], key: [UInt8], authorities: [[UInt8]], trust: Int) throws {
         self.trust = trust
         func certificates(_ all: [[UInt8]]) throws -> [NIOSSLCertificate] {
@@ -33,7 +35,8 @@ package struct TLSContexts: Sendable {
         server.minimumTLSVersion = .tlsv12
         server.cipherSuites = Self.ciphers
         server.trustRoots = roots
-        // Clients may have a certificate instead of a secret; what they show must be good.
+        // A client certificate is optional, because clients may log in with a secret instead. If presented, it must be
+        // valid.
         server.certificateVerification = .optionalVerification
         server.shutdownTimeout = Self.shutdownTimeout
         var peer = TLSConfiguration.makeClientConfiguration()
@@ -48,7 +51,7 @@ package struct TLSContexts: Sendable {
         self.peer = try NIOSSLContext(configuration: peer)
     }
 
-    /// What makes a connection to another node encrypted, to be added in this order before the handler that speaks.
+    /// The handlers that encrypt a connection to another node. Add them in this order before the protocol handler.
     package func peerHandlers() throws -> [any ChannelHandler] {
         [try NIOSSLClientHandler(context: self.peer, serverHostname: nil), TLSWitness(trust: self.trust)]
     }

@@ -1,29 +1,30 @@
 package import NIOCore
 import NIOSSL
 
-/// Stands first on a connection that somebody opened, looks at its first byte, and goes.
+/// Detects from the first byte whether an inbound connection uses TLS, sets up the pipeline accordingly, and removes
+/// itself.
 ///
-/// A TLS connection begins with the byte 0x16, and no connection of Gyre's protocol, of Redis' or of HTTP does.
+/// A TLS connection begins with the byte 0x16, unlike Gyre's protocol, the Redis protocol and HTTP.
 package final class TLSDoor: ChannelInboundHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    /// The first byte of a TLS record with a handshake in it (RFC 8446, 5.1).
+    /// The first byte of a TLS handshake record (RFC 8446, 5.1).
     private static let handshakeByte: UInt8 = 0x16
 
     private let contexts: TLSContexts
     private let refusal: ByteBuffer?
     private let queues: HandshakeQueues
     private var isRefused = false
-    /// What the client has said while its handshake waits for others.
+    /// The bytes that the client has sent while its handshake is queued.
     private var hello: ByteBuffer?
     private var hasPausedReading = false
 
     /// - Parameters:
-    ///   - contexts: what is in force as the connection comes.
-    ///   - queues: where handshakes wait for each other.
-    ///   - refusal: what a connection that is not encrypted is told, in its protocol, before it is closed; nil lets it in.
+    ///   - contexts: The TLS contexts that are current when the connection is accepted.
+    ///   - queues: The queues that pace handshakes.
+    ///   - refusal: The error to send before closing a plaintext connection, or nil to accept plaintext.
     package init(_ contexts: TLSContexts, _ queues: HandshakeQueues, refusal: ByteBuffer?) {
         self.contexts = contexts
         self.queues = queues

@@ -1,27 +1,28 @@
 import NIOCore
 import NIOSSL
 
-/// What went wrong with the encryption of a connection, in words for people. Pure value.
+/// A TLS error with a human-readable explanation.
 package struct TLSFailure: CustomStringConvertible {
-    /// Whether the other side may speak no TLS at all.
+    /// Whether the remote end may not be using TLS at all.
     package let mayBePlain: Bool
-    /// What happened, and what to look at.
+    /// The cause, and in some cases a remedy.
     package let description: String
 
-    /// Whether the other side has said anything; a proxy in front of nothing only ends the connection.
+    /// Whether the remote end responded at all. A proxy without a backend just closes the connection.
     package var hasAnswered: Bool { self.description != Self.ended }
 
-    /// Nil for an error that has nothing to do with encryption.
+    /// Returns nil for an error that is unrelated to TLS.
     package init?(_ error: any Error) {
         switch error {
         case NIOSSLError.handshakeFailed(let cause):
-            // The library's text has the reason in capitals, such as `WRONG_VERSION_NUMBER`, behind the name of a function.
+            // The library's message contains the reason in capitals, such as `WRONG_VERSION_NUMBER`, after a function
+            // name.
             let text = "\(cause)"
             let known = Self.causes.first { text.contains($0.word) }
             self.mayBePlain = known?.mayBePlain ?? text.contains("EOF during handshake")
             self.description = known?.text ?? (self.mayBePlain ? Self.ended : "the TLS handshake failed: \(text)")
         case let error as BoringSSLError:
-            // In TLS 1.3 a certificate is refused after its holder has finished the handshake.
+            // In TLS 1.3, a client learns that its certificate was rejected only after it has finished the handshake.
             guard let known = Self.causes.first(where: { "\(error)".contains($0.word) }) else { return nil }
             self.mayBePlain = known.mayBePlain
             self.description = known.text

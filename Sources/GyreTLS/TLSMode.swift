@@ -1,9 +1,10 @@
 /// Whether connections are encrypted.
 package enum TLSMode: String, CaseIterable, Sendable {
-    /// None is.
+    /// No connection is encrypted.
     case off
-    /// Both kinds are accepted on the same port; own ones are encrypted where the other side can.
+    /// TLS and plaintext are both accepted on the same port. Outbound connections use TLS if the remote end supports
+    /// it.
     case prefer
-    /// All are.
+    /// All connections are encrypted.
     case require
 }

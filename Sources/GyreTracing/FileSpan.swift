@@ -2,21 +2,21 @@ package import GyreBase
 import Synchronization
 package import Tracing
 
-/// One span: its tracer keeps it once it has ended, if its trace is sampled.
+/// One span. If its trace is sampled, the tracer writes it after it has ended.
 ///
-/// Sendable; may be ended from any thread, once. Attributes above `attributesMax`, events above `eventsMax`, and text above
-/// `textBytesMax` bytes are left out or cut. Links are not kept.
+/// Any thread may end it, but only the first call counts. Attributes beyond `attributesMax` and events beyond
+/// `eventsMax` are dropped, and text is truncated to `textBytesMax` bytes. Links are not recorded.
 package final class FileSpan: Span {
-    /// Attributes kept of a span, and of an event.
+    /// The maximum number of attributes of a span or an event.
     static let attributesMax = 32
-    /// Events kept of a span.
+    /// The maximum number of events in a span.
     static let eventsMax = 16
-    /// Bytes kept of a text.
+    /// The length to which text is truncated.
     static let textBytesMax = 256
 
-    /// The context for what follows: this span is the parent in it.
+    /// The context for child spans, in which this span is the parent.
     package let context: InstrumentationContext
-    /// The same as a value; what other nodes are told.
+    /// The trace context of this span, which is sent to other nodes.
     package let trace: TraceContext
     private let parent: UInt64?
     private let kind: SpanKind
@@ -45,30 +45,27 @@ package final class FileSpan: Span {
         self.state = Mutex(State(name: name))
     }
 
-    /// What it is called.
     package var operationName: String {
         get { self.state.withLock { $0.name } }
         set { self.state.withLock { $0.name = newValue } }
     }
 
-    /// What is known of it.
     package var attributes: SpanAttributes {
         get { self.state.withLock { $0.attributes } }
         set { self.state.withLock { $0.attributes = newValue } }
     }
 
-    /// Whether it will be kept.
+    /// Whether the span is sampled and has not ended.
     package var isRecording: Bool { self.trace.isSampled && self.state.withLock { !$0.hasEnded } }
 
-    /// Says how it went.
     package func setStatus(_ status: SpanStatus) { self.state.withLock { $0.status = status } }
 
-    /// Notes what happened meanwhile.
+    /// Adds an event, unless the span already has `eventsMax` events.
     package func addEvent(_ event: SpanEvent) {
         self.state.withLock { if $0.events.count < Self.eventsMax { $0.events.append(event) } }
     }
 
-    /// Notes an error as an event, as OpenTelemetry names it.
+    /// Records an error as an `exception` event, following the OpenTelemetry convention.
     package func recordError<Instant: TracerInstant>(
         _ error: any Error, attributes: SpanAttributes, at instant: @autoclosure () -> Instant
     ) {
@@ -77,10 +74,10 @@ package final class FileSpan: Span {
         self.addEvent(SpanEvent(name: "exception", at: instant(), attributes: attributes))
     }
 
-    /// Links are not kept.
+    /// Does nothing, because links are not recorded.
     package func addLink(_ link: SpanLink) {}
 
-    /// Ends it and hands it to its tracer; the second time nothing happens.
+    /// Ends the span and passes it to its tracer. Further calls have no effect.
     package func end<Instant: TracerInstant>(at instant: @autoclosure () -> Instant) {
         guard self.trace.isSampled else { return }
         let end = instant().nanosecondsSinceEpoch
@@ -97,7 +94,7 @@ package final class FileSpan: Span {
     }
 }
 
-/// A span that is over. Pure value; times are nanoseconds since 1970.
+/// A span that has ended. Times are in nanoseconds since 1970.
 struct FinishedSpan: Sendable {
     let name: String
     let trace: TraceContext

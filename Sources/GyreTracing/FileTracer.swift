@@ -4,7 +4,7 @@ import ServiceLifecycle
 import Synchronization
 package import Tracing
 
-/// Which node the spans of a file are of.
+/// Identifies the node whose spans a file contains.
 package struct TracedNode: Sendable {
     /// The node's name.
     package var name: String
@@ -13,7 +13,6 @@ package struct TracedNode: Sendable {
     /// The version of the software.
     package var version: String
 
-    /// Joins the parts.
     package init(name: String, cluster: String, version: String) {
         self.name = name
         self.cluster = cluster
@@ -21,17 +20,17 @@ package struct TracedNode: Sendable {
     }
 }
 
-/// Keeps the spans of sampled traces and writes them to a file as lines of OTLP/JSON.
+/// Collects the spans of sampled traces and writes them to a file as lines of OTLP/JSON. Thread-safe.
 ///
-/// Sendable. Ended spans wait in a buffer of `spansWaitingMax`; a span that finds it full is dropped and counted, so that neither a slow
-/// disk nor a flood of traces holds a request up. `run` writes them twice a second on a thread of its own; `flush` does it at once.
+/// Ended spans wait in a buffer of `spansWaitingMax` entries. If it is full, further spans are dropped and counted, so
+/// that neither a slow disk nor a flood of traces delays a request. `run` writes the buffer twice a second on a
+/// separate thread, and `flush` writes it immediately.
 package final class FileTracer: Tracer, Service {
-    /// What it makes.
     package typealias Span = FileSpan
 
-    /// Ended spans that wait to be written, at most.
+    /// The maximum number of ended spans that wait to be written.
     package static let spansWaitingMax = 4_096
-    /// Spans in one line, at most.
+    /// The maximum number of spans in one line of the file.
     static let spansPerLine = 256
 
     private let node: TracedNode
@@ -41,9 +40,10 @@ package final class FileTracer: Tracer, Service {
     private let written = Atomic<UInt64>(0)
     private let dropped = Atomic<UInt64>(0)
 
-    /// Opens the file, and appends to it when there is one.
-    /// - Parameter bytesMax: above this length the file is renamed to `PATH.1`, in place of an earlier one, and a new one begun.
-    /// - Throws: `TraceFileError` when the file cannot be written.
+    /// Opens the file for appending, and creates it if necessary. When it would exceed `bytesMax`, it is renamed to
+    /// `PATH.1`, replacing any earlier file of that name, and a new file is started.
+    ///
+    /// - Throws: `TraceFileError` if the file cannot be written.
     package init(path: String, bytesMax: Int, node: TracedNode) throws(TraceFileError) {
         self.node = node
         self.file = try SpanFile(path: path, bytesMax: bytesMax)
@@ -56,7 +56,7 @@ package final class FileTracer: Tracer, Service {
 
     // MARK: - The instrument
 
-    /// Reads a `traceparent`; what cannot be read leaves the context as it is.
+    /// Reads the `traceparent` header. A missing or invalid header leaves the context unchanged.
     package func extract<Carrier, Extract: Extractor>(
         _ carrier: Carrier, into context: inout InstrumentationContext, using extractor: Extract
     ) where Extract.Carrier == Carrier {
@@ -72,7 +72,7 @@ package final class FileTracer: Tracer, Service {
         injector.inject(trace.traceparent, forKey: TraceContext.headerName, into: &carrier)
     }
 
-    /// Begins a span below the one in `context`, or a trace of its own, which is sampled.
+    /// Starts a child of the span in `context`. If there is none, it starts a new, sampled trace.
     package func startSpan<Instant: TracerInstant>(
         _ operationName: String, context: @autoclosure () -> InstrumentationContext, ofKind kind: SpanKind,
         at instant: @autoclosure () -> Instant, function: String, file fileID: String, line: UInt
@@ -95,7 +95,7 @@ package final class FileTracer: Tracer, Service {
         return made
     }
 
-    /// Takes a span that has ended.
+    /// Queues an ended span for writing, or drops it if the buffer is full.
     func keep(_ span: FinishedSpan) {
         let isKept = self.waiting.withLock { waiting in
             guard waiting.count < Self.spansWaitingMax else { return false }
@@ -107,7 +107,7 @@ package final class FileTracer: Tracer, Service {
 
     // MARK: - The file
 
-    /// Writes twice a second until the group it is in shuts down, then what is left.
+    /// Writes the queued spans twice a second until the service group shuts down, and then writes the remainder.
     package func run() async throws {
         await cancelWhenGracefulShutdown {
             while !Task.isCancelled {
@@ -118,7 +118,7 @@ package final class FileTracer: Tracer, Service {
         await self.flush()
     }
 
-    /// Writes what has ended until now; returns once that is in the file.
+    /// Writes all spans that have ended, and returns once they are in the file.
     package func flush() async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             self.queue.async {
@@ -128,7 +128,7 @@ package final class FileTracer: Tracer, Service {
         }
     }
 
-    /// As `flush`, but does not wait for it.
+    /// Like `flush`, but does not wait.
     package func forceFlush() { self.queue.async { self.writeWaiting() } }
 
     private func writeWaiting() {

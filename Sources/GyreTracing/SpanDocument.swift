@@ -2,10 +2,10 @@ import FoundationEssentials
 import GyreBase
 import Tracing
 
-/// The OTLP/JSON form of spans: one `TracesData` document a line, as the OpenTelemetry file exporter writes it and the collector's
-/// `otlpjsonfile` receiver reads it.
+/// The OTLP/JSON form of spans, with one `TracesData` document per line. The OpenTelemetry file exporter writes this
+/// format, and the collector's `otlpjsonfile` receiver reads it.
 ///
-/// Identities are hexadecimal and 64-bit integers are text, as the OTLP specification says for JSON.
+/// IDs are hexadecimal and 64-bit integers are strings, as the OTLP specification requires for JSON.
 struct SpanDocument: Encodable {
     let resourceSpans: [ResourceSpans]
 
@@ -77,7 +77,7 @@ extension SpanDocument {
         self.resourceSpans = [ResourceSpans(resource: Resource(attributes: attributes), scopeSpans: [scope])]
     }
 
-    /// The document as one line, its end included.
+    /// The document as one line, including the newline.
     func line() throws -> Data {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.withoutEscapingSlashes, .sortedKeys]
@@ -120,10 +120,10 @@ extension SpanDocument.Entry {
 }
 
 extension SpanDocument {
-    /// In the order of their names, so that equal spans are equal text.
+    /// Converts attributes to fields. They are sorted by name, so that equal spans produce equal text.
     static func fields(_ attributes: SpanAttributes) -> [Field] {
         var fields: [Field] = []
-        // Attributes are no sequence; this is the only way through them.
+        // `SpanAttributes` is not a `Sequence`, so `forEach` is the only way to iterate.
         // swift-format-ignore: ReplaceForEachWithForLoop
         attributes.forEach { key, attribute in
             guard fields.count < FileSpan.attributesMax else { return }
@@ -132,7 +132,7 @@ extension SpanDocument {
         return fields.sorted { $0.key < $1.key }
     }
 
-    /// At most `FileSpan.textBytesMax` bytes; a character that is cut in two becomes a mark for that.
+    /// Truncates to `FileSpan.textBytesMax` bytes. A character that is cut in two becomes the replacement character.
     static func cut(_ text: String) -> String {
         guard text.utf8.count > FileSpan.textBytesMax else { return text }
         return String(decoding: text.utf8.prefix(FileSpan.textBytesMax), as: UTF8.self)

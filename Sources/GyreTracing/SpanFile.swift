@@ -2,9 +2,8 @@ import FoundationEssentials
 import Glibc
 import Synchronization
 
-/// Why spans cannot be written to a file; the message is for people and names the path.
+/// Why spans cannot be written to a file. The message includes the path.
 package struct TraceFileError: Error, Equatable, CustomStringConvertible {
-    /// The whole message.
     package let description: String
 
     init(_ path: String, _ code: Int32) {
@@ -12,7 +11,7 @@ package struct TraceFileError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// A file of lines that does not grow beyond a limit: the full one becomes `PATH.1`, in place of the one before it.
+/// A file of lines with a size limit. A full file is renamed to `PATH.1`, replacing the previous one.
 ///
 /// Sendable: a lock is held while a line is written, so only the thread that writes spans may use it.
 final class SpanFile: Sendable {
@@ -34,7 +33,7 @@ final class SpanFile: Sendable {
 
     deinit { self.state.withLock { _ = close($0.descriptor) } }
 
-    /// Appends one line. A line that was cut off by an error is ended before the next one, so that only that one is lost.
+    /// Appends one line. If an error leaves a partial line, a newline is added, so that only this line is lost.
     func append(_ line: Data) throws(TraceFileError) {
         let failure = self.state.withLock { state -> TraceFileError? in
             do throws(TraceFileError) {

@@ -5,9 +5,10 @@ extension TraceContext {
     /// The name of the header that carries the text form.
     package static let headerName = "traceparent"
 
-    /// Reads a `traceparent` (W3C Trace Context §3.2); nil for what is none, which is then no trace.
+    /// Parses a `traceparent` header (W3C Trace Context §3.2). Returns nil if it is invalid, in which case the request
+    /// is not traced.
     ///
-    /// A version above 00 may have more behind the flags, and what is known of it is read as in version 00.
+    /// Versions above 00 may have further fields after the flags. Their known fields are parsed as in version 00.
     package init?(traceparent text: String) {
         let bytes = Array(text.utf8.prefix(56))
         guard bytes.count >= 55, bytes[2] == 0x2D, bytes[35] == 0x2D, bytes[52] == 0x2D,
@@ -19,16 +20,16 @@ extension TraceContext {
         self.init(traceHigh: high, traceLow: low, span: span, flags: UInt8(flags))
     }
 
-    /// The text form, of version 00.
+    /// The `traceparent` header value, in version 00.
     package var traceparent: String {
         let flags = GyreBase.hexadecimal(UInt64(self.flags)).suffix(2)
         return "00-\(self.traceText)-\(GyreBase.hexadecimal(self.span))-\(flags)"
     }
 
-    /// The trace as 32 lower-case hexadecimal digits.
+    /// The trace ID as 32 lower-case hexadecimal digits.
     var traceText: String { GyreBase.hexadecimal(self.traceHigh) + GyreBase.hexadecimal(self.traceLow) }
 
-    /// Up to 16 lower-case digits; upper case is forbidden by the format.
+    /// Parses up to 16 lower-case hexadecimal digits. The format forbids upper case.
     private static func hexadecimal(_ digits: ArraySlice<UInt8>) -> UInt64? {
         var value: UInt64 = 0
         for digit in digits {
@@ -48,13 +49,13 @@ private enum TraceKey: InstrumentationContextKey {
 }
 
 extension InstrumentationContext {
-    /// The trace, and the span that is the parent of what begins in this context.
+    /// The current trace, and the span that is the parent of any span started in this context.
     package var trace: TraceContext? {
         get { self[TraceKey.self] }
         set { self[TraceKey.self] = newValue }
     }
 
-    /// A context of that trace and nothing else.
+    /// Creates a context that contains only `trace`.
     package init(_ trace: TraceContext) {
         self = .topLevel
         self.trace = trace
