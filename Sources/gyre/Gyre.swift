@@ -1,7 +1,7 @@
 import ArgumentParser
 import GyreServer
 
-/// The one executable: nodes, clients and tools are its subcommands.
+/// The root command of the executable. The server, the client and all tools are its subcommands.
 struct Gyre: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gyre",

@@ -3,7 +3,7 @@ import GyreClient
 import GyreMessages
 import GyreReports
 
-/// Shows and sets whether the cluster asks who somebody is.
+/// Shows or sets whether the cluster requires authentication.
 struct AuthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "auth",
@@ -46,7 +46,7 @@ struct AuthCommand: AsyncParsableCommand {
 }
 
 extension GyreClient {
-    /// What a node answers about users.
+    /// Sends a request about users or the authentication mode, and returns the node's report.
     func access(_ request: AccessRequest) async throws -> AccessReport {
         guard case .access(let report) = try await self.call(.admin(.access(request))) else {
             throw CommandFailure(.quorumMissed, "the node sent an unexpected response")

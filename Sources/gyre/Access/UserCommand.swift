@@ -24,7 +24,6 @@ struct UserCommand: AsyncParsableCommand {
         ]
     )
 
-    /// Makes a user.
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Add a user and print the generated secret. The secret is shown only once.")
@@ -49,7 +48,6 @@ struct UserCommand: AsyncParsableCommand {
         }
     }
 
-    /// All users.
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List all users.")
         @OptionGroup var cluster: ClusterOptions
@@ -74,7 +72,6 @@ struct UserCommand: AsyncParsableCommand {
         }
     }
 
-    /// One user.
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "show", abstract: "Show one user.")
         @OptionGroup var cluster: ClusterOptions
@@ -91,7 +88,6 @@ struct UserCommand: AsyncParsableCommand {
         }
     }
 
-    /// Lets a user do more.
     struct GrantTo: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "grant", abstract: "Grant permissions to a user.")
         @OptionGroup var cluster: ClusterOptions
@@ -103,7 +99,6 @@ struct UserCommand: AsyncParsableCommand {
         }
     }
 
-    /// Lets a user do less.
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "revoke",
@@ -118,7 +113,7 @@ struct UserCommand: AsyncParsableCommand {
         }
     }
 
-    /// Changes how a user is recognised.
+    /// Rotates a user's secret.
     struct Secret: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "secret",
@@ -143,7 +138,6 @@ struct UserCommand: AsyncParsableCommand {
         }
     }
 
-    /// Lets a user in again.
     struct Enable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "enable", abstract: "Enable a disabled user.")
         @OptionGroup var cluster: ClusterOptions
@@ -151,7 +145,6 @@ struct UserCommand: AsyncParsableCommand {
         func run() async throws { try await changeUser(self.cluster, self.name) { [.enable] } }
     }
 
-    /// Keeps a user out.
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable", abstract: "Disable a user and close their connections.")
@@ -160,7 +153,6 @@ struct UserCommand: AsyncParsableCommand {
         func run() async throws { try await changeUser(self.cluster, self.name) { [.disable] } }
     }
 
-    /// Removes a user.
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a user.")
         @OptionGroup var cluster: ClusterOptions
@@ -176,9 +168,9 @@ struct UserCommand: AsyncParsableCommand {
     }
 }
 
-// MARK: - What the commands share
+// MARK: - Shared helpers
 
-/// A password that a person chose, in the place of a secret that is made up.
+/// Options for supplying a password instead of generating a secret.
 struct PasswordOptions: ParsableArguments {
     @Flag(help: "Prompt for a password instead of generating a secret.") var password = false
     @Option(
@@ -186,10 +178,10 @@ struct PasswordOptions: ParsableArguments {
         transform: HomePath.expanded)
     var passwordFile: String?
 
-    /// Whether a person chose it, so that it is not printed.
+    /// Whether the user supplies the password. Only a generated secret is printed.
     var isGiven: Bool { self.password || self.passwordFile != nil }
 
-    /// What the user will be recognised by.
+    /// Returns the password from the file or the prompt, or a newly generated secret.
     func secret() throws -> String {
         if let path = self.passwordFile { return try SecretInput.read(path) }
         guard self.password else { return SecretText.make() }
@@ -244,7 +236,7 @@ extension UserReport {
 
     fileprivate var json: JSONText { .object(self.fields) }
 
-    /// Prints the user, with a secret that was made up and that nobody can show again.
+    /// Prints the user. `secret` is a newly generated secret, which cannot be shown again later.
     fileprivate func write(json: Bool, secret: String? = nil) throws {
         if json {
             return StandardStreams.writeLine(

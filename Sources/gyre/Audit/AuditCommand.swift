@@ -2,13 +2,13 @@ import ArgumentParser
 import GyreReports
 import GyreSecurity
 
-/// Looks at audit logs.
+/// Groups the commands for audit logs.
 struct AuditCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "audit", abstract: "Verify a node's audit log.", subcommands: [AuditVerifyCommand.self])
 }
 
-/// Follows the chain of an audit log.
+/// Verifies the hash chain of an audit log.
 struct AuditVerifyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
@@ -47,7 +47,7 @@ struct AuditVerifyCommand: AsyncParsableCommand {
 extension AuditError: InputOutputError {}
 
 extension AuditReport {
-    /// For people, the verdict last.
+    /// The human-readable report. Its last line is the verdict.
     fileprivate var text: [String] {
         var lines = self.findings.map { "\($0.file):\($0.line): \($0.kind.text)" }
         guard let events = self.events else { return lines + ["no events"] }
@@ -55,7 +55,6 @@ extension AuditReport {
         return lines + [self.isWhole ? "intact" : "broken"]
     }
 
-    /// For programs.
     fileprivate var json: JSONText {
         let findings = self.findings.map { finding in
             JSONText.object([
@@ -74,7 +73,7 @@ extension AuditReport {
 }
 
 extension AuditReport.Finding.Kind {
-    /// For programs.
+    /// The name of the finding in JSON output.
     fileprivate var word: String {
         switch self {
         case .changed: "changed"
@@ -84,7 +83,7 @@ extension AuditReport.Finding.Kind {
         }
     }
 
-    /// For people.
+    /// The human-readable description of the finding.
     fileprivate var text: String {
         switch self {
         case .changed(let sequence): "event \(sequence) was modified"

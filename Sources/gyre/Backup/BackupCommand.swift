@@ -4,7 +4,7 @@ import GyreClient
 import GyreReports
 import Synchronization
 
-/// Copies all keys of a running cluster to a directory or to S3, and shows what is in there.
+/// Backs up a running cluster to a directory or S3, or inspects existing backups.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
@@ -174,12 +174,12 @@ struct MaxAgeText: ExpressibleByArgument {
 }
 
 extension BackupReceipt {
-    /// Whether the backup is a consistent cut, in words.
+    /// A human-readable statement of whether the backup is a consistent cut.
     var consistencyText: String {
         self.isConsistent ? "consistent" : "not consistent: the backup may contain parts of transactions"
     }
 
-    /// For people.
+    /// The receipt as human-readable lines.
     var lines: [String] {
         let seconds = Double(self.endedMilliseconds &- self.beganMilliseconds) / 1_000
         var lines = [

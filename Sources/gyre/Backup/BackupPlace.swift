@@ -1,12 +1,13 @@
 import GyreBackup
 
-/// Which backups a command line means: a destination, with the name of one or without, or the folder of one.
+/// The backups that a command line refers to: a destination and, optionally, one backup in it.
 struct BackupPlace {
     let destination: BackupDestination
-    /// Nil where none was named.
+    /// The name of the selected backup, or nil if none was named.
     let backup: String?
 
-    /// `backup` may be a path too, as a shell completes it.
+    /// `path` is a destination or the directory of one backup. `backup` may also be a path, as shell completion
+    /// produces it.
     init(_ path: String, backup: String?) throws {
         let named = backup.map { $0.split(separator: "/").last.map(String.init) ?? $0 }
         let (destination, folder) = try BackupLocation(path).open()
@@ -26,7 +27,7 @@ struct BackupPlace {
     }
 }
 
-/// Runs `body`; what a backup does not have ends the command as a key does that is not found.
+/// Runs `body`, and converts `NotInBackup` into a failure with the exit code for "key not found".
 func reportingLack(_ body: () async throws -> Void) async throws {
     do { try await body() } catch let lack as NotInBackup { throw CommandFailure(.notFound, "\(lack)") }
 }

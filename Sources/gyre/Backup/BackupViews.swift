@@ -6,7 +6,7 @@ import GyreClient
 import GyreReports
 import NIOCore
 
-/// What `gyre backup` shows of backups, without a cluster.
+/// The options of `gyre backup` that inspect existing backups without connecting to a cluster.
 struct BackupViews {
     let place: BackupPlace
     let json: Bool
@@ -32,12 +32,12 @@ struct BackupViews {
             table.add([name, receipt.cluster, "\(receipt.keys)", byteText(receipt.bytes), users, consistent])
         }
         for line in table.lines { StandardStreams.writeLine(line) }
-        // One that cannot be read does not hide the others.
+        // Errors are thrown after the table is printed, so that an unreadable backup does not hide the others.
         for (_, receipt) in receipts { _ = try receipt.get() }
     }
 
     func verify() throws {
-        // A directory without a backup is not sound.
+        // Verification fails if the destination contains no backup.
         _ = try self.place.destination.chosen(self.place.backup)
         var verifier = BackupVerifier()
         var documents: [JSONText] = []
@@ -65,11 +65,12 @@ struct BackupViews {
         throw ExitCode.inputOutput
     }
 
-    /// One key a line, as it is read; without a bucket in `selection`, behind its bucket and a tab.
+    /// Prints one key per line while reading the backup. If `selection` has no bucket, each line starts with the bucket
+    /// and a tab.
     func printKeys(_ selection: KeySelection) throws {
         let backup = try self.open()
         var count = 0
-        // A document that has begun must come to its end.
+        // Read the keys once in advance, so that a read error does not leave an incomplete JSON document.
         if self.json { try backup.forEach(selection) { _, _ in count += 1 } }
         let isAll = selection.bucket == nil && selection.prefixes.isEmpty
         if self.json, count > 0 || isAll {
@@ -92,7 +93,7 @@ struct BackupViews {
 
     private static func write(_ text: String) { StandardStreams.write(StandardStreams.shown(text).utf8) }
 
-    /// As `gyre get` would have printed it when the backup began.
+    /// Prints the value as `gyre get` would have printed it when the backup began.
     func printValue(of key: KeyText, in bucket: String?, raw: Bool) throws {
         let backup = try self.open()
         var selection = KeySelection(bucket: bucket, keys: [key.bytes])
@@ -110,6 +111,6 @@ struct BackupViews {
 }
 
 extension ObjectName {
-    /// Its bucket and its key in a JSON document.
+    /// The JSON fields for the bucket and the key.
     var jsonFields: [(String, JSONText)] { [("bucket", .text(String(buffer: self.bucket))), KeyText(self.key).field] }
 }

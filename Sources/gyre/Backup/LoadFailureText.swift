@@ -5,9 +5,9 @@ import GyreClient
 import GyreReports
 import NIOCore
 
-/// How a restore or an import reports the keys and buckets that the cluster did not take.
+/// Reports the keys and buckets that the cluster rejected during a restore or an import.
 extension LoadFailures {
-    /// How many keys a terminal is shown.
+    /// The maximum number of keys listed on a terminal.
     private static let terminalKeysMax = 20
 
     var lines: [String] {

@@ -5,7 +5,7 @@ import GyreClient
 import GyreReports
 import NIOCore
 
-/// Puts a backup into a cluster.
+/// Restores a backup into a cluster.
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
@@ -55,7 +55,7 @@ struct RestoreCommand: AsyncParsableCommand {
     @Flag(help: "Report what would be restored, without changing anything.") var dryRun = false
 
     func validate() throws {
-        // As a rule it is a variable of a script that was not set.
+        // An empty prefix usually comes from an unset variable in a script.
         guard !self.prefixes.contains("") else {
             throw ValidationError("--prefix must not be empty; omit it to restore all keys")
         }

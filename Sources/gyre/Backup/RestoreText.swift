@@ -4,9 +4,9 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// What a restore did, for people and for programs.
+/// Formats the result of a restore as text or JSON.
 struct RestoreText {
-    /// How many newer keys a terminal is shown.
+    /// The maximum number of newer keys listed on a terminal.
     private static let terminalKeysMax = 20
 
     let report: RestoreReport

@@ -2,7 +2,8 @@ import GyreBackup
 import GyreReports
 import Synchronization
 
-/// How far a backup, a restore, an import or an export has come, on standard error: one line that is written anew on a terminal, a line a second elsewhere.
+/// Shows the progress of a backup, restore, import or export on standard error. On a terminal, it redraws one line.
+/// Otherwise it prints one line per second.
 final class WorkMeter: BackupMeter {
     private struct State {
         let start = ContinuousClock.now
@@ -23,12 +24,12 @@ final class WorkMeter: BackupMeter {
 
     init(isQuiet: Bool) { self.isQuiet = isQuiet }
 
-    /// Says something once.
+    /// Prints a message, unless the meter is quiet.
     func say(_ text: String) {
         if !self.isQuiet { self.warn(text) }
     }
 
-    /// The same, also beside JSON.
+    /// Prints a message even if the meter is quiet, as it is with `--json`.
     func warn(_ text: String) {
         self.end()
         self.state.withLock { $0.baseline = nil }
@@ -51,7 +52,8 @@ final class WorkMeter: BackupMeter {
         }
     }
 
-    /// Shows the line for so many seconds since the start, unless the last one is too young and this one is not urgent.
+    /// Shows the text that `line` returns for the seconds elapsed since the start. Updates are rate-limited unless
+    /// `isUrgent` is set.
     func show(isUrgent: Bool = false, _ line: (Double) -> String) {
         guard !self.isQuiet else { return }
         self.state.withLock { state in
@@ -70,7 +72,7 @@ final class WorkMeter: BackupMeter {
         }
     }
 
-    /// Leaves the line.
+    /// Erases the progress line from the terminal.
     func end() {
         self.state.withLock { state in
             guard state.isShown else { return }

@@ -4,12 +4,12 @@ import GyreBase
 import GyreMembership
 import GyreReports
 
-/// What `--clean` does at the end.
+/// Implements `--clean`.
 extension BenchCommand {
-    /// Requests under way at once, at least: nobody measures how long one takes.
+    /// The minimum number of concurrent deletes. It can be high because their latency is not measured.
     private static let cleaners = 256
 
-    /// Deletes the keys that were written, and only those: the bucket may hold others.
+    /// Deletes only the keys that the benchmark wrote, because the bucket may contain other keys.
     func clean(_ written: BenchMarks, _ settings: BenchSettings, _ seeds: [PeerAddress]) async throws {
         guard written.count > 0 else { return }
         var cleaning = settings

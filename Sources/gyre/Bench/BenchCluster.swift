@@ -2,12 +2,12 @@ import GyreClient
 import GyreMembership
 import GyreMessages
 
-/// The cluster that a bench has measured. Pure value.
+/// The quorums and software versions of the benchmarked cluster.
 struct BenchCluster: Sendable {
     let replicas: Int
     let reads: Int
     let writes: Int
-    /// The versions that its nodes run, sorted; more than one during an upgrade.
+    /// The software versions of the nodes, sorted. There are several during an upgrade.
     let versions: [String]
 
     /// - Throws: a usage error if `--r` or `--w` asks for more replicas than there are.

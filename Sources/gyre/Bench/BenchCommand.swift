@@ -12,15 +12,15 @@ import Synchronization
 extension BenchWorkload: ExpressibleByArgument {}
 extension BenchDistribution: ExpressibleByArgument {}
 
-/// How the clients of a bench reach the nodes.
+/// How the clients of a benchmark connect to the nodes.
 enum BenchConnections: String, CaseIterable, ExpressibleByArgument {
-    /// Every client has its own, one a node.
+    /// Each client opens its own connection to each node.
     case own
-    /// All clients share one a node.
+    /// All clients share one connection to each node.
     case shared
 }
 
-/// `gyre bench`: how fast the cluster is, seen from a client.
+/// `gyre bench`: measures the throughput and latency that a client sees.
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
@@ -134,11 +134,11 @@ struct BenchCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await reportingFailures(json: self.cluster.json) {
-            // What is measured is the way that applications take.
+            // Connect over the network as applications do, not through the admin socket.
             let target = try self.cluster.target(self.resp.isEmpty ? .overNetwork : .never)
             let settings = try self.settings(target)
             let seeds = try target.peerAddresses()
-            // What cannot be read or written is said before the run and not after it.
+            // Report problems with the input and output files before the run starts.
             let earlier = try self.compare.map(EarlierBench.init(path:))
             if let out = self.out { try StandardStreams.mayWriteFile(out) }
             try await self.protectExistingKeys(settings, target)
@@ -151,7 +151,7 @@ struct BenchCommand: AsyncParsableCommand {
             written.formUnion(outcome.written)
             try await self.clean(written, settings, seeds)
             if let signal = outcome.signal { throw ExitCode.interrupted(by: signal) }
-            // The result says how often and why; whoever only looks at the exit code must not take it for a success.
+            // The report lists the errors, but a script may check only the exit code.
             let tallies = outcome.tallies.values
             let hasAnswers = tallies.contains { $0.count > $0.notFound || $0.notFound > 0 && isLoaded }
             if !hasAnswers, !isLoaded || tallies.contains(where: { $0.errorCount > 0 }) {
@@ -192,7 +192,7 @@ struct BenchCommand: AsyncParsableCommand {
         return (outcome.written, stored >= self.keys)
     }
 
-    /// What is done for every key before the run; nil for nothing.
+    /// The operation that loads each key before the run, or nil if no keys are loaded.
     private var loadOperation: BenchOperation? {
         if self.load { return .put }
         if self.noLoad { return nil }
@@ -201,7 +201,7 @@ struct BenchCommand: AsyncParsableCommand {
         case .get, .c: return .insert
         case .a, .b, .d, .f: return .put
         case .mixed:
-            // The default workload starts at once unless loading is soon over.
+            // The default workload loads its keys only if that is quick.
             let isSmall = self.keys <= 100_000 && self.keys * UInt64(self.valueSize.bytes) <= 128 << 20
             return isSmall ? .put : nil
         }
@@ -304,7 +304,7 @@ struct BenchCommand: AsyncParsableCommand {
     }
 }
 
-/// Carries a signal from the thread that caught it to the loop of the run.
+/// Passes a signal from the thread that caught it to the benchmark's event loop.
 private final class Interruption: Sendable {
     let signal = Atomic<Int32>(0)
 
@@ -314,19 +314,19 @@ private final class Interruption: Sendable {
     }
 }
 
-/// What a run brought home across the threads.
+/// The results of a run, in a form that can leave the event loop.
 struct BenchOutcome: Sendable {
     let tallies: [BenchOperation: BenchTally]
     let seconds: Double
-    /// What ended it early.
+    /// The signal that ended the run early, if any.
     let signal: Int32?
-    /// The keys that were written, if that was noted.
+    /// The keys that were written. They are recorded only with `--clean`.
     let written: BenchMarks
-    /// Nil for a server of the Redis protocol.
+    /// Nil when benchmarking a Redis-protocol server.
     let cluster: BenchCluster?
 }
 
-/// One line a second about a run that is under way. Confined to the runner's loop.
+/// Prints the progress of a run once per second. Confined to the runner's event loop.
 private final class LiveLine {
     private var task: RepeatedTask?
     private var last: UInt64 = 0

@@ -59,7 +59,7 @@ extension BenchCommand {
         return nil
     }
 
-    /// Does the check on a Redis-protocol server, where no prefix is reserved for benchmarks.
+    /// Checks for existing keys on a Redis-protocol server, where no prefix is reserved for benchmarks.
     private func protectKeys(at address: PeerAddress, _ settings: BenchSettings, _ options: ClientOptions) async throws
     {
         let foreignKey: String?
@@ -108,7 +108,7 @@ extension BenchCommand {
     private static func connect(to address: PeerAddress, _ options: ClientOptions) async throws -> SourceConnection {
         do { return try await SourceConnection(SourceAddress(address, options: options)) } catch let error as InputError
         {
-            // The login may be meant for a Gyre cluster, and the benchmark also runs on a server that needs none.
+            // The credentials may be meant for a Gyre cluster. Retry without them, in case this server needs none.
             var anonymous = options
             anonymous.login = nil
             guard let connection = try? await SourceConnection(SourceAddress(address, options: anonymous)) else {

@@ -1,10 +1,9 @@
-/// The numbers of keys that a bench has written, one bit each. A value inside the run.
+/// A bit set of the numbers of the keys that a benchmark has written.
 struct BenchMarks: Sendable {
     private var words: [UInt64] = []
-    /// How many there are.
+    /// The number of keys in the set.
     private(set) var count: UInt64 = 0
 
-    /// Takes in a number.
     mutating func insert(_ key: UInt64) {
         let place = Int(key / 64)
         if place >= self.words.count { self.words += [UInt64](repeating: 0, count: place + 1 - self.words.count) }
@@ -13,7 +12,6 @@ struct BenchMarks: Sendable {
         self.words[place] |= bit
     }
 
-    /// Takes in all numbers of `other`.
     mutating func formUnion(_ other: BenchMarks) {
         var next: UInt64 = 0
         while let key = other.first(from: next) {
@@ -22,7 +20,7 @@ struct BenchMarks: Sendable {
         }
     }
 
-    /// The lowest number that is `start` or higher; nil when there is none.
+    /// Returns the lowest key number that is at least `start`, or nil if there is none.
     func first(from start: UInt64) -> UInt64? {
         var place = Int(start / 64)
         guard place < self.words.count else { return nil }

@@ -1,16 +1,15 @@
 import GyreBase
 
-/// What one operation of a workload does.
+/// A kind of operation in a benchmark.
 enum BenchOperation: String, CaseIterable, Sendable {
     /// A put that overwrites.
     case put
-    /// A get.
     case get
     /// A get, then a put with the context it returned.
     case readModifyWrite = "rmw"
-    /// A put of a key that does not exist yet; only to load keys.
+    /// A put of a key that does not exist yet. Used only to load keys.
     case insert
-    /// A get, then a delete of what it found; only to clean up.
+    /// A get, then a delete of the versions that it found. Used only to clean up.
     case delete
 }
 
@@ -18,7 +17,7 @@ enum BenchOperation: String, CaseIterable, Sendable {
 enum BenchWorkload: String, CaseIterable, Sendable {
     case put, get, mixed, a, b, c, d, f
 
-    /// Percent of gets; the rest is `other`.
+    /// The percentage of operations that are gets. The remaining operations are `other`.
     var readPercent: UInt64 {
         switch self {
         case .put: 0
@@ -28,10 +27,10 @@ enum BenchWorkload: String, CaseIterable, Sendable {
         }
     }
 
-    /// What is done when it is not a get.
+    /// The operation that the workload runs besides gets.
     var other: BenchOperation { self == .f ? .readModifyWrite : .put }
 
-    /// The mix in words, for the report.
+    /// A description of the mix for the report.
     var summary: String {
         let others =
             self.other == .readModifyWrite ? "read-modify-writes (rmw)" : self.addsKeys ? "puts of new keys" : "puts"
@@ -45,7 +44,7 @@ enum BenchWorkload: String, CaseIterable, Sendable {
     /// Whether puts add new keys (YCSB D).
     var addsKeys: Bool { self == .d }
 
-    /// The distribution unless another is given; for a letter, the one of YCSB's core workload.
+    /// The default key distribution. The lettered workloads use the same distributions as in YCSB.
     var distribution: BenchDistribution {
         switch self {
         case .put, .get, .mixed: .uniform
@@ -62,12 +61,12 @@ enum BenchDistribution: String, CaseIterable, Sendable {
     case latest
 }
 
-/// Chooses keys; equal seeds choose equal keys.
+/// Chooses the key of each operation. The same seed gives the same keys.
 struct KeyChooser {
     private let workload: BenchWorkload
     private let distribution: BenchDistribution
     private let zipf: Zipf?
-    /// Keys that exist by now; grows with YCSB D.
+    /// The current number of keys. It grows during YCSB workload D.
     private(set) var keyCount: UInt64
     /// The new keys whose puts are in flight, by client. As in YCSB, gets do not choose them or any later key yet.
     private var adding: [Int: UInt64] = [:]
@@ -79,7 +78,7 @@ struct KeyChooser {
         self.zipf = distribution == .uniform ? nil : Zipf(count: keyCount)
     }
 
-    /// The put of that client has ended.
+    /// Records that the put of `client` has finished.
     mutating func endPut(of client: Int) { if !self.adding.isEmpty { self.adding[client] = nil } }
 
     /// The number of the key for the next operation.

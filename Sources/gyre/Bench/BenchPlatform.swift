@@ -5,14 +5,14 @@ import GyreReports
 /// `base` to the power of `exponent`.
 func platformPower(_ base: Double, _ exponent: Double) -> Double { pow(base, exponent) }
 
-/// Monotonic nanoseconds.
+/// Reads the monotonic clock, in nanoseconds.
 func monotonicNanoseconds() -> UInt64 {
     var time = timespec()
     clock_gettime(CLOCK_MONOTONIC, &time)
     return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
 }
 
-/// Facts about the machine that a figure means nothing without.
+/// Describes the machine, because a benchmark result is meaningless without its hardware.
 func machineFacts() -> JSONText {
     let processor = procLine("/proc/cpuinfo", "model name") ?? "unknown"
     let memory = procLine("/proc/meminfo", "MemTotal") ?? "unknown"
@@ -35,7 +35,7 @@ private func procLine(_ path: String, _ name: String) -> String? {
 }
 
 extension ClientTarget {
-    /// The addresses, parsed.
+    /// Parses the node addresses.
     func peerAddresses() throws -> [PeerAddress] {
         try self.nodes.map { text in
             guard let address = PeerAddress(parsing: text) else {
@@ -47,7 +47,7 @@ extension ClientTarget {
 }
 
 extension StandardStreams {
-    /// Fails if `path` is clearly no file that can be written or made; leaves everything as it is.
+    /// Throws if `path` clearly cannot be written or created. The check does not modify the file system.
     static func mayWriteFile(_ path: String) throws(InputError) {
         let folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if folder >= 0 {
@@ -61,7 +61,7 @@ extension StandardStreams {
         throw InputError("cannot write \(path): \(String(cString: strerror(errno)))")
     }
 
-    /// Writes `text` to a new file, or over an old one.
+    /// Writes `text` to the file at `path`, replacing any existing contents.
     static func writeFile(_ path: String, _ text: String) throws(InputError) {
         guard let file = fopen(path, "we") else {
             throw InputError("cannot write \(path): \(String(cString: strerror(errno)))")

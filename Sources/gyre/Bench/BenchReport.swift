@@ -4,7 +4,7 @@ import GyreBase
 import GyreReports
 import GyreServer
 
-/// The result of a bench, for people and for programs.
+/// Formats the result of a benchmark as text or JSON.
 struct BenchReport {
     let command: BenchCommand
     let settings: BenchSettings
@@ -14,12 +14,12 @@ struct BenchReport {
         self.outcome.tallies.sorted { $0.key.rawValue < $1.key.rawValue }
     }
 
-    /// Successful operations of all kinds.
+    /// Successful operations of all kinds per second.
     private var ratePerSecond: Double {
         Double(self.outcome.tallies.values.reduce(0) { $0 + $1.count }) / self.outcome.seconds
     }
 
-    /// What must be equal for two results to be comparable.
+    /// The parameters that must be equal for two results to be comparable.
     private var parameters: [(String, JSONText)] {
         let command = self.command
         let cluster = self.outcome.cluster
@@ -50,7 +50,7 @@ struct BenchReport {
         return .object(self.parameters + results)
     }
 
-    /// What was measured, above the table.
+    /// The description of the run that is printed above the table.
     private var settingsLines: [String] {
         let settings = self.settings
         let target = settings.ratePerSecond.map { ", target rate \($0) operations/s" } ?? ""
@@ -137,7 +137,7 @@ struct BenchReport {
     }
 }
 
-/// What `--compare` reads of a result that `gyre bench` has written.
+/// The result of an earlier `gyre bench` run, read for `--compare`.
 struct EarlierBench {
     private struct Document: Decodable {
         struct Figures: Decodable {

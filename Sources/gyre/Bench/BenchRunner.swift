@@ -6,14 +6,14 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// Settings of one run, checked.
+/// The validated settings of one run.
 struct BenchSettings: Sendable {
     /// The default bucket, whose keys belong to the benchmark.
     static let defaultBucket = "bench"
 
-    /// How connections are encrypted; nil for not at all.
+    /// The TLS options, or nil for unencrypted connections.
     var tls: TLSOptions?
-    /// Who asks; nil for nobody.
+    /// The credentials, or nil to connect without authentication.
     var login: ClientLogin?
     var workload = BenchWorkload.mixed
     var distribution = BenchDistribution.uniform
@@ -26,28 +26,30 @@ struct BenchSettings: Sendable {
     var seed: UInt64 = 42
     var bucket = BenchSettings.defaultBucket
     var timeout = TimeSpan.seconds(1)
-    /// Every client has connections of its own, as the clients of `redis-benchmark` have; else all share one a node, as the
-    /// callers of one `GyreClient` do. Either way a client has one request in flight.
+    /// If true, each client has its own connections, as in `redis-benchmark`. Otherwise all clients share one
+    /// connection per node, like the callers of one `GyreClient`. In both cases, a client has one request in flight.
     var ownConnections = false
     var reads = QuorumSize.standard
     var writes = QuorumSize.standard
-    /// Do this once for every key instead of measuring the workload: `put` or `insert`.
+    /// If set, the run performs this operation (`put` or `insert`) once for every key instead of measuring the
+    /// workload.
     var loads: BenchOperation?
     /// Whether the run ends once most operations fail.
     var givesUp = false
-    /// Delete these keys instead of measuring the workload.
+    /// If set, the run deletes these keys instead of measuring the workload.
     var deletes: BenchMarks?
-    /// Whether it is noted which keys are written, to delete them afterwards.
+    /// Whether the run records which keys it writes, so that they can be deleted afterwards.
     var cleans = false
     /// How long the workload runs before it is measured.
     var warmUp = TimeSpan.zero
-    /// Servers of the Redis protocol to be driven instead of Gyre's own.
+    /// The Redis-protocol servers to benchmark. If this is empty, the run uses the Gyre protocol.
     var resp: [PeerAddress] = []
 
-    /// Whether it measures, as opposed to what is done before and after that.
+    /// Whether this run measures the workload, as opposed to loading or deleting keys.
     var isMeasured: Bool { self.loads == nil && self.deletes == nil }
 
-    /// What each key begins with. The Redis protocol has no buckets, so the bucket's name keeps the keys apart from an application's.
+    /// The prefix of every key. The Redis protocol has no buckets, so there the prefix includes the bucket name to
+    /// separate the keys from an application's.
     var keyPrefix: String { self.resp.isEmpty ? "key" : "\(self.bucket):key" }
 
     /// The value of every key. It is independent of `--seed`, and a shorter value is a prefix of a longer one, so that a
@@ -67,8 +69,9 @@ private enum BenchResult {
 
 /// Drives the clients of a run. Confined to one event loop.
 ///
-/// Closed loop: each client waits for its answer before it asks again. With a rate, operations have an intended start
-/// and their latency counts from there, so that a stall is seen by all that should have run in it.
+/// Each client waits for a response before it sends its next request (a closed loop). With a target rate, each
+/// operation has a scheduled start time, from which its latency is measured. A stall therefore affects all operations
+/// that should have run during it.
 final class BenchRunner {
     private let settings: BenchSettings
     private let loop: any EventLoop
@@ -81,7 +84,7 @@ final class BenchRunner {
     private let value: ByteBuffer
     private let clientID: UInt64
     private var sequence: UInt64 = 0
-    /// Operations begun, and those among them that are measured.
+    /// `issued` counts all operations started. `measured` counts those started after the warm-up.
     private var issued: UInt64 = 0
     private var measured: UInt64 = 0
     private var running = 0
@@ -92,15 +95,15 @@ final class BenchRunner {
     private var endsAt: UInt64 = .max
     private var finish: ((BenchRunner) -> Void)?
 
-    /// The keys that puts were begun for.
+    /// The keys for which a put was started.
     private(set) var written = BenchMarks()
     private var nextDelete: UInt64 = 0
 
-    /// Nil for a server of the Redis protocol.
+    /// Nil when benchmarking a Redis-protocol server.
     private(set) var cluster: BenchCluster?
     /// Results by operation.
     private(set) var tallies: [BenchOperation: BenchTally] = [:]
-    /// Nanoseconds from the first operation to the last answer.
+    /// Nanoseconds from the end of the warm-up to the last response.
     private(set) var elapsedNanoseconds: UInt64 = 0
 
     init(settings: BenchSettings, seeds: [PeerAddress], clientID: UInt64, loop: any EventLoop) {
@@ -133,7 +136,7 @@ final class BenchRunner {
         }
     }
 
-    /// Waits until the cluster answers, then runs; `finish` is called once, on the loop.
+    /// Waits until the cluster responds, then runs the benchmark. `finish` is called once, on the event loop.
     func run(_ finish: @escaping (BenchRunner) -> Void, failed: @escaping (any Error) -> Void) {
         self.finish = finish
         guard self.respClients.isEmpty else {
@@ -173,20 +176,20 @@ final class BenchRunner {
         }
     }
 
-    /// Operations finished so far, for the live line.
+    /// The number of operations finished so far, for the progress line.
     var finished: UInt64 { self.tallies.values.reduce(0) { $0 + $1.count + $1.errorCount } }
 
-    /// Whether the run has ended, and nothing counts any more.
+    /// Whether the run has ended. Later responses are ignored.
     private var isOver: Bool { self.finish == nil }
 
-    /// Ends the run with what there is, without the operations under way. Where keys are deleted afterwards these are waited for, since a put
-    /// that comes to its end later would leave its key behind.
+    /// Ends the run without waiting for the operations in flight, unless the keys will be deleted afterwards. In that
+    /// case it waits, because a put that completed after the cleanup would leave its key behind.
     func stop() {
         self.endsAt = 0
         if self.running == 0 || !self.settings.cleans { self.end() }
     }
 
-    /// Ends all connections.
+    /// Closes all connections.
     func close() {
         for client in self.clients { client.close() }
         for client in self.respClients { client.close() }
@@ -316,7 +319,7 @@ final class BenchRunner {
         }
     }
 
-    /// The same operations in the Redis protocol.
+    /// Runs an operation over the Redis protocol.
     private func submit(_ key: ByteBuffer, _ operation: BenchOperation, _ client: Int, _ intended: UInt64) {
         let connection = self.respClients[client % self.respClients.count]
         func finish(_ answer: RespBenchAnswer) {

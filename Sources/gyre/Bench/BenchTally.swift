@@ -2,33 +2,32 @@ import GyreBase
 import GyreReports
 import Histogram
 
-/// What one kind of operation did: latencies and errors. Confined to the loop of the bench.
+/// The latencies and errors of one kind of operation. Confined to the benchmark's event loop.
 struct BenchTally {
     /// Latencies in microseconds, to three significant digits.
     private(set) var latencies = Histogram<UInt64>(
         highestTrackableValue: 600_000_000, numberOfSignificantValueDigits: .three)
     /// Gets that found nothing. They have succeeded, so `count` includes them.
     var notFound: UInt64 = 0
-    /// Errors by code; the common ones are there from the beginning, for programs that look one up.
+    /// Error counts by code. The common codes are always present, so that programs can look them up in the JSON output.
     private(set) var errors: [String: UInt64] = [
         "unavailable": 0, "unknown": 0, "timeout": 0, "overloaded": 0, "connectionLost": 0,
     ]
 
-    /// An operation succeeded after that many nanoseconds.
+    /// Records a successful operation and its latency.
     mutating func record(nanoseconds: UInt64) {
         self.latencies.record(min(max(1, nanoseconds / 1_000), 600_000_000))
     }
 
-    /// An operation failed.
+    /// Records a failed operation.
     mutating func record(_ code: String) { self.errors[code, default: 0] += 1 }
 
-    /// Operations that succeeded.
+    /// The number of successful operations.
     var count: UInt64 { self.latencies.totalCount }
 
-    /// All errors.
     var errorCount: UInt64 { self.errors.values.reduce(0, +) }
 
-    /// A percentile in microseconds.
+    /// Returns a latency percentile in microseconds.
     func percentile(_ percent: Double) -> UInt64 {
         self.count == 0 ? 0 : self.latencies.valueAtPercentile(percent)
     }
@@ -36,7 +35,7 @@ struct BenchTally {
     /// The largest latency in microseconds.
     var most: UInt64 { self.count == 0 ? 0 : self.latencies.maxRecorded }
 
-    /// The shape that `gyre bench --json` promises for one operation.
+    /// The object that `gyre bench --json` prints for one operation. Its format is a stable interface.
     func json(seconds: Double) -> JSONText {
         .object([
             ("count", .unsigned(self.count)), ("per_second", .number((Double(self.count) / seconds).rounded())),

@@ -4,20 +4,20 @@ import GyreMembership
 import NIOCore
 import NIOPosix
 
-/// What a server of the Redis protocol answered to a `GET` or `SET`.
+/// The outcome of a command sent to a Redis-protocol server.
 enum RespBenchAnswer {
     /// A value or `OK`.
     case done
-    /// Nothing there.
+    /// A null reply.
     case nothing
-    /// An error, or no answer; a word for the count.
+    /// An error reply, or no reply. The string is the code under which the error is counted.
     case failed(String)
 }
 
-/// One connection of a bench to a server of the Redis protocol, with many commands in flight. Confined to its loop.
+/// A pipelined benchmark connection to a Redis-protocol server. Confined to its event loop.
 ///
-/// Commands of one turn of the loop leave in one write. A connection that ends, or whose oldest command is too old, fails all
-/// commands in flight, and the next command opens another.
+/// Commands issued in the same turn of the event loop are sent in one write. If the connection closes or its oldest
+/// command times out, all commands in flight fail. The next command then reconnects.
 final class RespBenchConnection {
     /// Receives the outcome of one command, on the loop.
     typealias Completion = (RespBenchAnswer) -> Void
@@ -34,7 +34,7 @@ final class RespBenchConnection {
     private var input = ByteBuffer()
     private var waiting = CircularBuffer<(since: UInt64, completion: Completion)>()
     private var sweep: RepeatedTask?
-    /// Tells the handler of a connection that was given up from that of the present one.
+    /// Identifies the current channel, so that events from an abandoned channel are ignored.
     private var generation = 0
 
     init(to address: PeerAddress, timeout: TimeSpan, options: ClientOptions, loop: any EventLoop) {
@@ -80,13 +80,12 @@ final class RespBenchConnection {
         self.sent(completion)
     }
 
-    /// `PING`, to see whether anybody is there.
+    /// Sends `PING` to check that the server responds.
     func ping(_ completion: @escaping Completion) {
         self.out.writeStaticString("*1\r\n$4\r\nPING\r\n")
         self.sent(completion)
     }
 
-    /// Ends the connection.
     func close() {
         self.sweep?.cancel()
         self.end("closed")
@@ -145,7 +144,7 @@ final class RespBenchConnection {
             }
     }
 
-    /// Its answer comes before that of the first command.
+    /// Sends `AUTH` ahead of the buffered commands, so its reply is the first to arrive.
     private func logIn(_ channel: any Channel) {
         guard let login = self.login else { return }
         var command = ByteBuffer(string: "*3\r\n$4\r\nAUTH\r\n")
@@ -154,7 +153,7 @@ final class RespBenchConnection {
         self.waiting.prepend((monotonicNanoseconds(), { _ in }))
     }
 
-    /// Bytes have come.
+    /// Parses received bytes and completes the commands that they answer.
     fileprivate func receive(_ bytes: ByteBuffer, _ generation: Int) {
         guard generation == self.generation else { return }
         if self.input.readableBytes == 0 {
@@ -168,7 +167,7 @@ final class RespBenchConnection {
         }
     }
 
-    /// The connection has ended.
+    /// Handles the loss of the connection.
     fileprivate func lost(_ generation: Int) {
         if generation == self.generation { self.end("connection_lost") }
     }
@@ -182,7 +181,7 @@ final class RespBenchConnection {
         self.input = ByteBuffer()
         let failed = self.waiting
         self.waiting.removeAll()
-        // Later, so that whoever asks again does not do so from within.
+        // Complete asynchronously, so that a callback that sends another command does not re-enter this method.
         self.loop.assumeIsolated().execute { for entry in failed { entry.completion(.failed(reason)) } }
     }
 
@@ -193,7 +192,7 @@ final class RespBenchConnection {
         self.end("timeout")
     }
 
-    /// Takes one whole answer off the input; nil when there is none yet.
+    /// Removes one complete reply from the input. Returns nil if there is none yet.
     private func nextAnswer() -> RespBenchAnswer? {
         let view = self.input.readableBytesView
         guard let kind = view.first, let end = view.firstIndex(of: 10), end > view.startIndex + 1 else { return nil }
@@ -220,7 +219,7 @@ final class RespBenchConnection {
     }
 }
 
-/// Hands what a channel receives to its connection.
+/// Forwards the events of a channel to its `RespBenchConnection`.
 private final class RespBenchReceiver: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     private let connection: RespBenchConnection

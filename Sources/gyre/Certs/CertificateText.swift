@@ -4,20 +4,20 @@ import GyreSystem
 
 /// How certificates are printed.
 enum CertificateText {
-    /// A word and what it is about.
+    /// Formats a label and its value as an aligned line.
     static func line(_ word: String, _ text: String) -> String {
         word + String(repeating: " ", count: max(1, 8 - word.count)) + text
     }
 }
 
 extension CertificateFacts {
-    /// Whom it is for.
+    /// A description of the certificate's subject.
     private var owner: String {
         if let name = self.name { return "\(name)" }
         return self.authorityOf.map { "the CA of cluster \($0)" } ?? self.subject
     }
 
-    /// For people.
+    /// The labels and values for text output.
     var lines: [(String, String)] {
         var lines = [("subject", self.owner)]
         if !self.hosts.isEmpty { lines.append(("hosts", self.hosts.joined(separator: ", "))) }
@@ -27,7 +27,7 @@ extension CertificateFacts {
         return lines + [("expires", RFC3339.format(self.expires) + mark)]
     }
 
-    /// For programs.
+    /// The fields for JSON output.
     var fields: [(String, JSONText)] {
         [
             ("name", self.name.map { .text("\($0)") } ?? .null), ("subject", .text(self.subject)),
@@ -39,7 +39,6 @@ extension CertificateFacts {
 }
 
 extension MadeCertificate {
-    /// For programs.
     var json: JSONText {
         .object(
             [("certificate", .text(self.certificate)), ("key", self.key.map { .text($0) } ?? .null)] + self.facts.fields

@@ -2,7 +2,7 @@ import ArgumentParser
 import GyreReports
 import GyreSecurity
 
-/// Makes and shows certificates.
+/// Creates and shows certificates.
 struct CertsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certs",
@@ -23,16 +23,15 @@ struct CertsCommand: AsyncParsableCommand {
     )
 }
 
-/// Where the certificates are, and for how long new ones hold.
+/// The options that the commands for creating certificates share.
 struct CertsOptions: ParsableArguments {
     @Option(
         help: "Directory for the certificate files. Default: certs.", completion: .directory,
         transform: HomePath.expanded) var dir = "certs"
     @Flag(help: "Print the result or error as JSON.") var json = false
 
-    /// The directory.
     var directory: CertificateDirectory { CertificateDirectory(self.dir.isEmpty ? "." : self.dir) }
-    /// What the next command needs to find it as well.
+    /// The `--dir` option for a suggested follow-up command. It is empty for the default directory.
     var words: String { self.dir == "certs" ? "" : " --dir \(ShellWord.quoted(self.dir))" }
 
     /// Runs `body` and reports its failure as all commands do.
@@ -44,7 +43,7 @@ struct CertsOptions: ParsableArguments {
         }
     }
 
-    /// Prints what was made, and what comes next.
+    /// Prints the new certificate and the suggested next steps.
     func print(_ made: MadeCertificate, next: [String]) {
         if self.json { return StandardStreams.writeLine(made.json.line) }
         var lines = [("wrote", made.certificate)]
@@ -59,7 +58,7 @@ struct CertsOptions: ParsableArguments {
     }
 }
 
-/// `--days`, within what a certificate can say.
+/// Throws if `--days` is outside the supported range.
 func checkDays(_ days: Int?) throws {
     guard let days, !(1...CertificateDirectory.daysMax).contains(days) else { return }
     throw ValidationError("--days must be between 1 and \(CertificateDirectory.daysMax)")

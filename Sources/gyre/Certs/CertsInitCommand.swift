@@ -1,7 +1,7 @@
 import ArgumentParser
 import GyreSecurity
 
-/// Makes the CA of a cluster.
+/// Creates or renews the CA of a cluster.
 struct CertsInitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",

@@ -2,7 +2,7 @@ import ArgumentParser
 import GyreMembership
 import GyreSecurity
 
-/// Makes the certificate of a node.
+/// Creates or renews a node certificate.
 struct CertsNodeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node",
@@ -50,7 +50,7 @@ struct CertsNodeCommand: AsyncParsableCommand {
     }
 }
 
-/// Makes the certificate of a user.
+/// Creates or renews a user certificate.
 struct CertsUserCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",

@@ -2,7 +2,7 @@ import ArgumentParser
 import GyreReports
 import GyreSecurity
 
-/// Shows what certificates say.
+/// Shows the contents of certificates.
 struct CertsShowCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",

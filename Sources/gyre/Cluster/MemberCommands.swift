@@ -5,14 +5,15 @@ import GyreMembership
 import GyreMessages
 import GyreReports
 
-/// Waits for the end of a change and says how far it is.
+/// Waits for a ring change to finish, and prints its progress.
 struct ChangeWaiter {
     private static let pollInterval = Duration.milliseconds(250)
 
     let client: GyreClient
     let isQuiet: Bool
 
-    /// Polls until the node named is what it shall be and no change goes on; fails when nothing moves for `stallTimeout`.
+    /// Polls until `isDone` returns true and no ring change is in progress. Fails if there is no progress for
+    /// `stallTimeout`.
     func wait(
         _ what: String, stallTimeout: Duration = .seconds(120), until isDone: (ClusterStatus) -> Bool
     ) async throws {
@@ -22,9 +23,9 @@ struct ChangeWaiter {
         var heard: Set<NodeID> = []
         var hasAskedNodeLeft = false
         while true {
-            // A node that stops, or a moment without an answer, says little.
+            // A failed poll is ignored, because a node may be stopping or briefly unresponsive.
             if let status = try? await self.client.gatherStatus(), let ring = try? await self.client.ringReport() {
-                // A node that is only late with this answer may still be changing its ring.
+                // A node that responded to an earlier poll but missed this one may still be changing its ring.
                 heard.formUnion(status.reports.map(\.me))
                 let isLate = status.members.contains {
                     heard.contains($0.node) && $0.state != .removed && $0.liveness == .alive
@@ -43,7 +44,7 @@ struct ChangeWaiter {
                     if !self.isQuiet { StandardStreams.writeError("\(what): \(line)") }
                 }
             } else if hasAskedNodeLeft {
-                // Over its socket only that node could be asked, and it has ended.
+                // The client could reach only the leaving node, through its admin socket, and that node has stopped.
                 return
             }
             guard clock.now - moved < stallTimeout else {
@@ -60,19 +61,19 @@ struct ChangeWaiter {
     }
 }
 
-/// Prints what became of a wish, or waits for it.
+/// Prints the outcome of a membership request as text or JSON.
 private func announce(_ text: String, json: Bool, _ fields: [(String, JSONText)]) {
     if json { StandardStreams.writeLine(JSONText.object(fields).line) } else { StandardStreams.writeLine(text) }
 }
 
-/// Prints what became of a node that is gone, and what went with it.
+/// Prints the outcome of a removal or replacement, including any partitions that were lost with the node.
 private func announce(_ text: String, lost: LastCopies?, json: Bool, _ fields: [(String, JSONText)]) {
     announce(
         text + (lost.map { "; \($0.outcome)" } ?? ""), json: json,
         fields + [("partitions_lost", .integer(Int64(lost?.partitions ?? 0)))])
 }
 
-/// Shows how nodes join, and lets one join that waits.
+/// Lists the joining nodes, or admits a node that is waiting to join.
 struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join",
@@ -130,7 +131,7 @@ struct JoinCommand: AsyncParsableCommand {
         }
     }
 
-    /// The note for a cluster whose Redis databases are not strict once its joining nodes own keys.
+    /// Returns a note if the Redis databases will not be strict once the joining nodes own keys.
     private static func strictnessNote(_ client: GyreClient) async throws -> String? {
         guard case .status(let report) = try await client.call(.admin(.status)) else {
             throw GyreError(.unexpectedResponse)
@@ -139,7 +140,7 @@ struct JoinCommand: AsyncParsableCommand {
         return owners > report.replicas ? StrictnessSummary.note(report, replicas: Int(report.replicas)) : nil
     }
 
-    /// Whether the node owns its share, and nothing is left to do.
+    /// Whether the node already owns partitions and no ring change is in progress.
     private static func hasJoined(_ name: String, _ client: GyreClient) async throws -> Bool {
         let member = try await client.member(name)
         guard member.state == .normal, !(try await client.ringReport().isChanging) else { return false }
@@ -149,7 +150,7 @@ struct JoinCommand: AsyncParsableCommand {
     }
 }
 
-/// Lets a node hand over all it has and stop.
+/// Decommissions a node, which hands over its data and then stops.
 struct LeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave", abstract: "Decommission a running node: move its data to other nodes and stop it.")
@@ -249,7 +250,7 @@ struct RemoveCommand: AsyncParsableCommand {
     }
 }
 
-/// Puts a new node in the place of another one.
+/// Replaces a node with a new one.
 struct ReplaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace",

@@ -2,7 +2,7 @@ import ArgumentParser
 import GyreClient
 import GyreReports
 
-/// Shows what a change would move and risk, without doing it.
+/// Shows the data that a membership change would move and its risks, without applying it.
 struct PlanCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "plan",
@@ -121,7 +121,7 @@ struct PlanCommand: AsyncParsableCommand {
     }
 }
 
-/// Carries out a plan.
+/// Applies a plan.
 struct CommitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "commit", abstract: "Apply a plan from 'gyre plan', unless the ring has changed since.")

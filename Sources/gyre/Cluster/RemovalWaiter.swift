@@ -3,10 +3,10 @@ import GyreClient
 import GyreMembership
 import GyreMessages
 
-/// Waits until gossip has carried a removal to the running nodes.
+/// Waits until gossip has spread a removal to the running nodes.
 ///
-/// Any node may check the operator's next command. One that still counts the removed node as an owner would accept a
-/// further removal that leaves fewer than N nodes.
+/// Any node may validate the operator's next command. A node that still counts the removed node as an owner would
+/// accept another removal that leaves fewer than N nodes.
 struct RemovalWaiter {
     private static let pollInterval = Duration.milliseconds(100)
     private static let replyTimeout = Duration.seconds(1)

@@ -2,7 +2,7 @@ import ArgumentParser
 import GyreClient
 import GyreReports
 
-/// Compares the owners of each partition now, and mends what differs.
+/// Compares the replicas of each partition immediately, and repairs their differences.
 struct RepairCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair",
@@ -16,9 +16,10 @@ struct RepairCommand: AsyncParsableCommand {
             """
     )
 
-    /// How long the coordinating node may be silent before it counts as gone.
+    /// How long the coordinator may be unresponsive before the command fails.
     private static let silenceMax = Duration.seconds(5)
-    /// How long nothing may change: longer than nodes wait for a hash tree that is being built (two minutes).
+    /// How long the repair may make no progress. This exceeds the two minutes that nodes wait for a Merkle tree to be
+    /// built.
     private static let stallMax = Duration.seconds(150)
     private static let pollInterval = Duration.milliseconds(200)
 
@@ -84,7 +85,7 @@ struct RepairCommand: AsyncParsableCommand {
         var progress = first
         var heard = start
         var moved = start
-        // The plan grows while nodes report their parts; one that is started anew reports nothing for a moment.
+        // The total grows as nodes report their parts. Keep the maximum, because a restarted node briefly reports none.
         var planned = first.planned
         while !progress.isOver {
             try await Task.sleep(for: Self.pollInterval)
@@ -98,11 +99,11 @@ struct RepairCommand: AsyncParsableCommand {
                 meter.end()
                 switch error.code {
                 case .unavailable, .overloaded, .notMember:
-                    // One answer that is late says little about the node.
+                    // A single late response does not mean that the coordinator is down.
                     guard clock.now - heard >= Self.silenceMax else { continue }
                     throw self.failure(error, after: progress)
                 case .badRequest where !error.isDenied:
-                    // It knew the repair a moment ago.
+                    // The coordinator knew this repair a moment ago, so it must have restarted.
                     throw CommandFailure(
                         .quorumMissed,
                         "the repair was interrupted because its coordinator restarted. Keys that are already "

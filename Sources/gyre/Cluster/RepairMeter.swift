@@ -1,7 +1,8 @@
 import GyreClient
 import GyreReports
 
-/// How far a repair has come, on standard error: a bar that is drawn anew on a terminal, a line a second elsewhere.
+/// Shows the progress of a repair on standard error. On a terminal, it redraws a progress bar. Otherwise it prints one
+/// line per second.
 struct RepairMeter {
     private static let barCells = 20
     private static let lineInterval = Duration.seconds(1)
@@ -25,12 +26,12 @@ struct RepairMeter {
                 + "repair --cancel \(first.id)")
     }
 
-    /// Shows `progress`, unless the last line is too young.
+    /// Shows `progress`. Without a progress bar, lines are limited to one per `lineInterval`.
     mutating func show(_ progress: RepairProgress, at now: ContinuousClock.Instant) {
         guard !self.isQuiet, !progress.isOver else { return }
         let text = self.text(progress, at: now)
         if self.isBar {
-            // Back to the first column, and whatever the longer text before left is cleared.
+            // Return to the first column, and erase the remainder of the previous text.
             StandardStreams.writeErrorText("\r\(Self.bar(progress)) \(text)\u{1B}[K")
             self.barIsShown = true
         } else if now - self.lastLine >= Self.lineInterval {
@@ -39,14 +40,15 @@ struct RepairMeter {
         }
     }
 
-    /// Leaves the line of the bar.
+    /// Erases the progress bar.
     mutating func end() {
         guard self.barIsShown else { return }
         self.barIsShown = false
         StandardStreams.writeErrorText("\r\u{1B}[K")
     }
 
-    /// Comparisons, rate, estimate and keys: short enough for a terminal of 80 columns beside the bar, as a rule.
+    /// Formats the comparison count, rate, remaining time and differing keys. The text usually fits next to the bar in
+    /// 80 columns.
     private func text(_ progress: RepairProgress, at now: ContinuousClock.Instant) -> String {
         let done = progress.compared &+ progress.failed
         let before = self.first.compared &+ self.first.failed

@@ -8,7 +8,7 @@ import GyreReports
 /// Printed below the tables that have a SHARE column.
 let shareLegend = "SHARE is the node's percentage of all replicas stored in the cluster."
 
-/// Shows who owns what.
+/// Shows each node's share of the ring, or the owners of one key.
 struct RingCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ring",

@@ -66,7 +66,7 @@ struct StatusCommand: AsyncParsableCommand {
             summary.ignoresBackups = self.ignoreBackups
             return summary
         } catch {
-            // For whoever checks, a node that hangs is as silent as one that is gone.
+            // For `--check`, a node that hangs counts as unreachable.
             guard self.check, error.exitCode == .quorumMissed else { throw error }
             throw GyreError(
                 .noNodeReachable, "no node responds: \(error.message)", try: error.hint, command: error.commandHint)
@@ -87,9 +87,9 @@ struct StatusCommand: AsyncParsableCommand {
     }
 }
 
-/// What is written so that the next picture takes the place of the one before it. Pure value.
+/// Produces the output for a display that refreshes, in which each frame replaces the previous one.
 struct WatchScreen {
-    /// Whether pictures are drawn over each other; elsewhere they follow each other, with `gap` between them.
+    /// Whether each frame is drawn over the previous one. Otherwise frames are appended, separated by `gap`.
     let isRedrawn: Bool
     let gap: String
     private var isFirst = true
@@ -99,11 +99,11 @@ struct WatchScreen {
         self.gap = gap
     }
 
-    /// The text for one picture.
+    /// Returns the text for one frame.
     mutating func picture(_ lines: [String]) -> String {
         defer { self.isFirst = false }
         guard self.isRedrawn else { return (self.isFirst ? "" : self.gap) + lines.map { $0 + "\n" }.joined() }
-        // The screen is cleared once; after that each line is overwritten, and what is left of older ones cleared: no flicker.
+        // To avoid flicker, clear the screen only once. Later frames overwrite each line and erase what remains.
         return (self.isFirst ? "\u{1B}[2J" : "") + "\u{1B}[H" + lines.map { $0 + "\u{1B}[K\n" }.joined() + "\u{1B}[J"
     }
 }

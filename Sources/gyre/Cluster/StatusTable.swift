@@ -8,9 +8,9 @@ extension StatusSummary {
     private struct Column {
         let heading: String
         let isNumber: Bool
-        /// What a row says; sizes in fewer letters where room is scarce.
+        /// Returns the cell for a row. `isShort` selects the abbreviated form for a narrow terminal.
         let text: (Row, _ isShort: Bool) -> String
-        /// The text of a row that says nothing; a column of nothing else is the first to be left out.
+        /// The cell text that means "nothing to report". Columns that contain only this text are dropped first.
         let nothing: String?
 
         init(
@@ -31,7 +31,8 @@ extension StatusSummary {
         return isShort ? text.filter { $0 != " " && $0 != "i" && $0 != "B" } : text
     }
 
-    /// Partitions left, rate and estimate; where room is scarce a line of its own has the last two.
+    /// Formats the remaining partitions, rate and remaining time. The short form omits the last two, which then get a
+    /// separate line.
     private static func text(of transfer: Transfer?, _ isShort: Bool) -> String {
         guard let transfer else { return "-" }
         if transfer.bytesPerSecond == 0 || isShort { return "\(transfer.partitionsLeft)" }
@@ -55,10 +56,11 @@ extension StatusSummary {
         ]
     }
 
-    /// Columns that go, one after the other, where the rest is still too wide.
+    /// The columns to drop, in order, while the table is still too wide.
     private static let lessImportant = ["VERSION", "SHARE", "ZONE", "FREE", "DISK", "KEYS", "LAG", "ADDRESS"]
 
-    /// For people; removed members only with `all`. Whole where nothing limits the width, and else as much as a terminal has room for.
+    /// The human-readable status. Removed members are included only with `all`. On a narrow terminal, columns are
+    /// shortened or dropped to fit.
     func lines(all: Bool) -> [String] {
         let rows = self.rows.filter { all || $0.state != "removed" }
         func table(_ columns: [Column], isShort: Bool) -> [String] {
@@ -96,7 +98,7 @@ extension StatusSummary {
         return lines + moves + last
     }
 
-    /// For monitoring: everything on one line.
+    /// The status as one line, for monitoring.
     var line: String {
         let count = self.rows.count { $0.state != "removed" }
         return self.problems.isEmpty

@@ -3,7 +3,7 @@ import GyreClient
 import GyreMessages
 import GyreReports
 
-/// Shows and changes what buckets do differently.
+/// Shows and changes bucket properties, and clears buckets.
 struct BucketCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bucket",
@@ -11,7 +11,7 @@ struct BucketCommand: AsyncParsableCommand {
         subcommands: [List.self, Show.self, Set.self, Clear.self]
     )
 
-    /// All buckets that have properties, or all there are.
+    /// Lists the buckets that have properties. With `--all`, it also lists those that contain keys.
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
@@ -58,7 +58,6 @@ struct BucketCommand: AsyncParsableCommand {
         }
     }
 
-    /// One bucket.
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
@@ -75,7 +74,7 @@ struct BucketCommand: AsyncParsableCommand {
         }
     }
 
-    /// Changes one bucket.
+    /// Sets the properties of one bucket.
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set",
@@ -220,7 +219,7 @@ extension BucketProperty {
 }
 
 extension Bucket {
-    /// Prints it, one property a line, or as one JSON document.
+    /// Prints the bucket with one property per line, or as one JSON document.
     fileprivate func write(json: Bool) {
         if json { return StandardStreams.writeLine(JSONText.object(self.fields(hasKeys: nil)).line) }
         StandardStreams.writeLine("bucket     \(self.name)")
@@ -240,7 +239,7 @@ extension Bucket {
         self.isStrict ? "in force" : self.guarantee?.isWaiting == true ? "waiting" : "off"
     }
 
-    /// Properties and values for people, in a fixed order.
+    /// The properties and their human-readable values, in a fixed order.
     fileprivate var texts: [(property: String, value: String)] {
         [
             ("n", String(self.replicas)), ("r", String(self.reads)), ("w", String(self.writes)),

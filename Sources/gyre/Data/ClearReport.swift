@@ -3,7 +3,7 @@ import GyreReports
 import NIOCore
 import Synchronization
 
-/// Deletes the keys of a bucket for a command: shows on a terminal how far that is, and prints a receipt.
+/// Deletes the keys of a bucket, shows the progress on a terminal, and prints a summary.
 func clearBucket(_ client: GyreClient, _ bucket: String, prefix: String? = nil, json: Bool) async throws {
     let meter = ClearMeter(isQuiet: json)
     defer { meter.end() }
@@ -21,7 +21,7 @@ func clearBucket(_ client: GyreClient, _ bucket: String, prefix: String? = nil, 
         ]).line)
 }
 
-/// How far a clear has come: one line on a terminal that is written anew, and nothing elsewhere.
+/// Shows the progress of a bucket clear by redrawing one line. It prints nothing if standard error is not a terminal.
 private final class ClearMeter: Sendable {
     private static let interval = Duration.milliseconds(100)
 
@@ -32,7 +32,7 @@ private final class ClearMeter: Sendable {
         self.isShown = !isQuiet && StandardStreams.isErrorTerminal && StandardStreams.canMoveCursor
     }
 
-    /// Shows `progress`, unless the last line is too young.
+    /// Shows `progress`, at most once per `interval`.
     func show(_ progress: ClearProgress) {
         guard self.isShown else { return }
         self.lastLine.withLock { last in
@@ -44,7 +44,7 @@ private final class ClearMeter: Sendable {
         }
     }
 
-    /// Leaves the line.
+    /// Erases the progress line.
     func end() {
         self.lastLine.withLock { last in
             guard last != nil else { return }

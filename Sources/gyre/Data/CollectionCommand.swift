@@ -3,7 +3,7 @@ import GyreClient
 import GyreReports
 import NIOCore
 
-/// Shows what a set, a hash or the like holds, and changes it.
+/// Shows or modifies a collection.
 struct CollectionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "collection",
@@ -71,7 +71,8 @@ struct CollectionCommand: AsyncParsableCommand {
         }
     }
 
-    /// What the key holds after the changes; nil if there are none and the key does not exist.
+    /// Applies the changes and returns the resulting collection. Returns nil if there are no changes and the key does
+    /// not exist.
     private func apply(_ changes: [MemberChange], _ client: GyreClient) async throws -> StoredCollection? {
         let name = try self.target.name()
         guard !changes.isEmpty else { return try await client.collection(name, reads: self.quorums.reads) }
@@ -80,7 +81,7 @@ struct CollectionCommand: AsyncParsableCommand {
         return result.value
     }
 
-    /// One member a line. The entries of a stream are binary, and are not printed.
+    /// Prints one member per line. Throws for a stream, whose entries are binary.
     static func printMembers(_ found: StoredCollection) throws {
         guard found.kind != .stream else {
             throw CommandFailure(.usage, "the value is a stream; read it with XRANGE in redis-cli")

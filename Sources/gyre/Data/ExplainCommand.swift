@@ -4,7 +4,7 @@ import GyreCausality
 import GyreClient
 import GyreReports
 
-/// Shows what every node knows of one key.
+/// Shows the state of one key on each node that stores it.
 struct ExplainCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",
@@ -34,7 +34,7 @@ struct ExplainCommand: AsyncParsableCommand {
         }
     }
 
-    // MARK: - For people
+    // MARK: - Text output
 
     private func lines(_ explanation: Explanation) -> [String] {
         var table = TextTable([
@@ -58,7 +58,7 @@ struct ExplainCommand: AsyncParsableCommand {
         ] + table.lines + Self.causes(explanation) + [self.verdict(explanation)]
     }
 
-    /// The one word for what a node holds.
+    /// Summarizes the state of the key on a node, for the HOLDS column.
     private static func word(_ node: ExplainedNode, _ isInSync: Bool) -> String {
         if !node.isReachable { return "unreachable" }
         if node.isCorrupt { return "corrupt" }
@@ -71,7 +71,7 @@ struct ExplainCommand: AsyncParsableCommand {
             ? "tombstone" : kind.map { "record (\(StoredCollection.Kind($0).rawValue))" } ?? "record"
     }
 
-    /// Dots and context of each distinct record, with the names of those who hold it.
+    /// Lists the dots and causal context of each distinct record, with the nodes that store it.
     private static func causes(_ explanation: Explanation) -> [String] {
         var names: [String: String] = [:]
         for node in explanation.nodes { names[node.node] = node.name }
@@ -79,7 +79,7 @@ struct ExplainCommand: AsyncParsableCommand {
             let parts = dot.split(separator: ":")
             guard parts.count == 2 else { return dot }
             if let name = names[String(parts[0])] { return "\(name):\(parts[1])" }
-            // A renewed author ID has the first half of its node's ID.
+            // A renewed author ID shares its first half with its node's ID.
             guard let node = explanation.nodes.first(where: { $0.node.prefix(8) == dot.prefix(8) }) else { return dot }
             return "\(node.name)/\(dot.dropFirst(8))"
         }
@@ -98,7 +98,7 @@ struct ExplainCommand: AsyncParsableCommand {
         return holders.map { "\($0.names.joined(separator: ", ")): \($0.cause)" }
     }
 
-    /// `in sync`, or what differs and what to do.
+    /// Returns `in sync`, or describes the differences and how to repair them.
     private func verdict(_ explanation: Explanation) -> String {
         guard !explanation.isInSync else { return "in sync" }
         let again = "'gyre repair --partition \(explanation.partition)'"

@@ -21,7 +21,7 @@ struct KeysCommand: AsyncParsableCommand {
             """
     )
 
-    /// Keys asked for at once.
+    /// The maximum number of keys requested per page.
     private static let pageMax = 1_000
 
     @OptionGroup var cluster: ClusterOptions

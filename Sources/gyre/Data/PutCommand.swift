@@ -33,7 +33,7 @@ struct PutCommand: AsyncParsableCommand {
         ReplicaCountText?
     @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
     var strict = false
-    // One context in 64 begins with a dash and is no flag for it.
+    // One context in 64 begins with a dash, so the value is parsed unconditionally.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
     @Flag(help: "Add the value as a sibling instead of replacing existing values.") var blind = false
@@ -94,7 +94,7 @@ struct PutCommand: AsyncParsableCommand {
     }
 }
 
-/// Removes a value, or all values whose keys begin alike.
+/// Deletes a key, or all keys with a given prefix.
 struct DeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete",
@@ -118,7 +118,7 @@ struct DeleteCommand: AsyncParsableCommand {
         ReplicaCountText?
     @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
     var strict = false
-    // One context in 64 begins with a dash and is no flag for it.
+    // One context in 64 begins with a dash, so the value is parsed unconditionally.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
 
@@ -160,14 +160,14 @@ struct DeleteCommand: AsyncParsableCommand {
     }
 }
 
-/// What a put or delete says it has seen.
+/// Determines from the options which versions a put or delete replaces.
 private func writeMode(context: String?, blind: Bool) throws -> WriteMode {
     if blind { return .blind }
     guard let context else { return .readFirst }
     return .given(try CausalContext(text: context))
 }
 
-/// What a put or delete prints when it is done.
+/// Prints the result of a put or delete.
 private func printWritten(_ result: WriteResult, _ bucket: String, _ key: KeyText, json: Bool) {
     QuorumOptions.warn(ifReadBelowQuorum: result.readBelowQuorum)
     guard json else { return StandardStreams.writeLine("ok \(result.context)") }

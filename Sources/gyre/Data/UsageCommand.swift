@@ -2,7 +2,7 @@ import ArgumentParser
 import GyreClient
 import GyreReports
 
-/// Shows what uses the disk.
+/// Shows the disk usage of each bucket and node.
 struct UsageCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "usage",

@@ -5,19 +5,19 @@ import GyreReports
 import GyreSystem
 import NIOCore
 
-/// Prints what was read of a key, in a cluster or in a backup.
+/// Prints a key that was read from a cluster or a backup.
 struct ValuePrinter {
     let bucket: String
     let key: KeyText
-    /// When it was read, in milliseconds since 1970.
+    /// The time of the read, in milliseconds since 1970.
     let now: UInt64
     var json = false
-    /// Only the bytes of the value.
+    /// Whether to print only the bytes of the value.
     var raw = false
-    /// What is known about the value instead of the value.
+    /// Whether to print the metadata instead of the value.
     var head = false
 
-    /// Prints the values, or the `members` of a collection; ends the command where there is nothing.
+    /// Prints the values, or the `members` of a collection. Throws `ExitCode.notFound` if there is nothing to print.
     func print(_ result: GetResult, _ members: StoredCollection?) throws {
         let collection = self.raw ? nil : members
         // A hash whose fields have all expired is still stored.
@@ -60,7 +60,8 @@ struct ValuePrinter {
         StandardStreams.writeLine("context \(result.context)")
     }
 
-    /// The bytes of a value. A terminal gets text without what it would act on, and of another value what it is and how to get it.
+    /// Prints the bytes of a value. On a terminal, control characters are escaped. A binary value is summarized there,
+    /// followed by `way`, which explains how to get the exact bytes.
     private func printValue(_ sibling: Sibling, _ way: String = "to see all siblings, repeat the command with --json") {
         let bytes = sibling.value.readableBytesView
         guard StandardStreams.isTerminal, !self.raw else { return StandardStreams.write(bytes) }

@@ -1,4 +1,5 @@
 extension TextTable {
-    /// Adds a row of what clients and nodes have said: it is one line in a pipe too, whatever that is, with a dash for what is not known.
+    /// Adds a row of text that came from clients or nodes. Control characters are escaped even in a pipe, so that the
+    /// row stays on one line. A nil cell is shown as a dash.
     mutating func add(cells: String?...) { self.add(cells.map { TerminalText.escaped($0 ?? "-") }) }
 }

@@ -3,7 +3,7 @@ import GyreClient
 import GyreInquiries
 import GyreReports
 
-/// Shows who is connected.
+/// Lists the client connections of all nodes.
 struct ClientsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "clients",

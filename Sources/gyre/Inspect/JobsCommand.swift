@@ -5,7 +5,7 @@ import GyreInquiries
 import GyreReports
 import GyreSystem
 
-/// Shows the long work that goes on, and the last backup.
+/// Shows the running background jobs and the last backup.
 struct JobsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "jobs",

@@ -5,7 +5,7 @@ import GyreInquiries
 import GyreReports
 import NIOCore
 
-/// Shows the keys that are asked for most, and those that take the most room.
+/// Shows the most requested keys and the largest keys.
 struct TopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "top",
@@ -36,7 +36,7 @@ struct TopCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await self.cluster.withClient(adoptsNewCluster: true) { client in
-            // First in any case: a wrong address or a missing permission ends the command.
+            // Query once before the refresh loop, so that a wrong address or a missing permission ends the command.
             let summary = try await self.look(client)
             if self.cluster.json { return StandardStreams.writeLine(summary.json.line) }
             guard StandardStreams.isTerminal, !self.once else {
@@ -52,7 +52,7 @@ struct TopCommand: AsyncParsableCommand {
         try await TopSummary.gather(client, count: self.count, timeout: self.cluster.timeout.duration)
     }
 
-    /// As much as the terminal has room for: a picture that scrolls cannot be drawn over.
+    /// Returns as many lines as fit on the terminal, because output that scrolls cannot be redrawn.
     private func screen(_ summary: TopSummary) -> [String] {
         var size = winsize()
         let rows = ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_row > 0 ? Int(size.ws_row) : 24
@@ -94,7 +94,7 @@ struct TopCommand: AsyncParsableCommand {
         [TerminalText.bucket(bucket), TerminalText.escaped(KeyText(ByteBuffer(bytes: key)).word)]
     }
 
-    /// With a decimal where that says something.
+    /// Formats a rate, with one decimal place if it is below 10.
     private static func rate(_ rate: Double) -> String {
         rate > 0 && rate < 9.95 ? "\((rate * 10).rounded() / 10)" : "\(UInt64(exactly: rate.rounded()) ?? .max)"
     }

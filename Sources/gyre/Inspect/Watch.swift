@@ -1,8 +1,8 @@
 import GyreClient
 import GyreReports
 
-/// Shows what `look` gives at the beginning of every interval, until somebody asks it to stop. A cluster that does not answer is shown as such and
-/// looked at again, because an outage is when people watch.
+/// Prints the result of `look` once per interval, until SIGINT or SIGTERM. If the cluster does not respond, the error
+/// is shown and polling continues, because operators watch most during an outage.
 func keepShowing(
     every interval: Duration, json: Bool, _ look: @escaping @Sendable () async throws -> [String]
 ) async throws {
@@ -16,9 +16,9 @@ func keepShowing(
                 lines = [json ? error.commandJSON.line : "gyre: \(error.commandText)"]
             }
             if Task.isCancelled { break }
-            // One write each: a reader sees whole pictures, and one that went away ends the process quietly.
+            // One write per frame, so a reader sees whole frames. A closed pipe ends the process quietly.
             StandardStreams.write(screen.picture(lines.map(StandardStreams.shown)).utf8)
-            // A look that took longer than the interval leaves the next ones where they were, instead of in a heap.
+            // If a poll took longer than the interval, skip the missed ticks instead of running them in a burst.
             while next <= .now { next += interval }
             try? await Task.sleep(until: next)
         }

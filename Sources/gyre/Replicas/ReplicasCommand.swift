@@ -110,7 +110,7 @@ struct ReplicasCommand: AsyncParsableCommand {
         }
     }
 
-    /// Waits until the change is over on every node that is an owner, and they have handed over what they own no longer.
+    /// Waits until every owner has finished the ring change and handed over the partitions that it no longer owns.
     private func awaitEnd(_ count: Int, _ client: GyreClient) async throws {
         try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("replicas \(count)") { status in
             !status.isRingChanging && status.agreesOnRing

@@ -3,7 +3,7 @@ import GyreMessages
 import GyreSecurity
 import GyreServer
 
-/// What a node writes into its audit log.
+/// The audit log options of `gyre serve`.
 struct AuditFlags: ParsableArguments {
     @Option(
         help: "Audit log file, which records logins, denied requests and admin commands. Disabled by default.",
@@ -19,7 +19,7 @@ struct AuditFlags: ParsableArguments {
     /// The names of these settings.
     static let names = ["audit", "audit-bucket", "audit-keys", "audit-bytes"]
 
-    /// What the node is told; nil for no log.
+    /// Returns the node's audit settings, or nil if the audit log is disabled.
     func settings(_ settings: ServeSettings, name: String) throws -> AuditSettings? {
         guard let path = try settings.path(self.audit, "audit") else { return nil }
         var result = AuditSettings(log: AuditOptions(path: path, node: name))

@@ -6,7 +6,7 @@ import GyreServer
 
 /// The part of `gyre serve --check` that reads the certificate files.
 enum CertificateCheck {
-    /// Throws what a start would say of the certificate's files. The process may be another user's afterwards.
+    /// Throws the error that the certificate files would cause at startup. This may switch the process to another user.
     static func run(_ options: ServerOptions) throws(CommandFailure) {
         guard let files = options.tls?.files else { return }
         let user = self.becomeOwner(of: [options.dataDirectory, files.key])
@@ -15,8 +15,9 @@ enum CertificateCheck {
         }
     }
 
-    /// Root checks for the user that the node runs as: root itself reads every key, and would refuse one that belongs to that user. That is
-    /// taken to be the owner of the first of `paths` that root does not own. Returns its name.
+    /// If the process runs as root, switches to the node's user and returns that user's name. The check would be wrong
+    /// as root, which can read every key but would reject a key that belongs to the node's user. The node's user is
+    /// assumed to own the first of `paths` that root does not own.
     private static func becomeOwner(of paths: [String]) -> String? {
         let owners = paths.compactMap { path in
             let file = URL(filePath: path).resolvingSymlinksInPath().path
@@ -25,7 +26,7 @@ enum CertificateCheck {
         guard geteuid() == 0, let owner = owners.compactMap({ uid_t(exactly: $0) }).first(where: { $0 != 0 }) else {
             return nil
         }
-        // The user of a container has a number only.
+        // In a container, the user may have only a numeric ID and no passwd entry.
         let entry = getpwuid(owner)?.pointee
         let name = entry.map { String(cString: $0.pw_name) } ?? "\(owner)"
         let group = entry?.pw_gid ?? owner

@@ -3,15 +3,16 @@ import Glibc
 import GyreSecurity
 import GyreServer
 
-/// SIGHUP: look at the certificate's files now, and open the audit log anew. A node that has neither does nothing; none ends by it.
+/// Handles SIGHUP by checking the certificate files for changes and reopening the audit log. A node that has neither
+/// ignores the signal. SIGHUP never terminates a node.
 final class ReloadSignal {
     private let source: any DispatchSourceSignal
 
-    /// Takes away the signal's usual effect, which is the end: a source only sees it beside that. To be called before the node starts,
-    /// which may take long.
+    /// Disables the default action of SIGHUP, which would terminate the process even with a dispatch source installed.
+    /// Call this before starting the node, because startup can take a long time.
     static func disarm() { signal(SIGHUP, SIG_IGN) }
 
-    /// Caught until `cancel`.
+    /// Handles the signal until `cancel` is called.
     init(_ server: GyreServer) {
         let source = DispatchSource.makeSignalSource(signal: SIGHUP, queue: DispatchQueue(label: "gyre.reload"))
         source.setEventHandler {
@@ -22,6 +23,6 @@ final class ReloadSignal {
         self.source = source
     }
 
-    /// Does nothing about the signal any more.
+    /// Stops handling the signal.
     func cancel() { self.source.cancel() }
 }

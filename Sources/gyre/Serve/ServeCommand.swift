@@ -238,7 +238,7 @@ struct ServeCommand: AsyncParsableCommand {
         }
     }
 
-    /// The listeners beside the node's own, and what watches them.
+    /// The settings of the HTTP listener and the trace file.
     private struct Listeners {
         var http: PeerAddress?
         var httpHosts: [String] = []
@@ -250,9 +250,9 @@ struct ServeCommand: AsyncParsableCommand {
         var log = Logger(label: "gyre", factory: StandardStreams.makeLogHandler)
         log.logLevel = level
         log = log.live
-        // Without threads for it, the allocator still does so while it is in use.
+        // Without background threads, the allocator still returns memory, but only while it is in use.
         Allocator.returnUnusedMemoryInBackground()
-        // Before the node, which makes its metrics in what is there.
+        // The metrics backend must be installed before the node creates its metrics.
         let exporter = listeners.http.map { _ in PrometheusExporter() }
         if let exporter { MetricsSystem.bootstrap(exporter) }
         let tracer = try Self.makeTracer(listeners, options)
@@ -280,14 +280,14 @@ struct ServeCommand: AsyncParsableCommand {
                 throw Self.failure(error)
             }
         }
-        // The first to start is the last to stop, so that it still writes what the others end with. A node that has left the
-        // cluster ends by itself, and that is no failure.
+        // The tracer starts first and stops last, so that it records the final spans of the other services. A node that
+        // has left the cluster stops by itself, which is not a failure.
         let all: [any Service] = (tracer.map { [$0] } ?? []) + server.services(listeners: http.map { [$0] } ?? [])
         let services = all.map { service in
             ServiceGroupConfiguration.ServiceConfiguration(
                 service: service, successTerminationBehavior: .gracefullyShutdownGroup)
         }
-        // The group's own lines say nothing that ours do not.
+        // The service group's routine log lines would only duplicate the node's.
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(services: services, logger: log.quiet(below: .error)))
         let signals = await StopSignals { _ in await group.triggerGracefulShutdown() }
@@ -322,7 +322,7 @@ struct ServeCommand: AsyncParsableCommand {
         }
     }
 
-    /// What of the machine the node may use.
+    /// Reads the limits on memory, cache size and I/O threads.
     private func readRoom(_ settings: ServeSettings, _ options: inout ServerOptions) throws {
         if let bytes = try settings.bytes(self.memory, "memory") {
             guard bytes >= 32 << 20 else {
@@ -437,7 +437,8 @@ struct ServeCommand: AsyncParsableCommand {
         return (options, listeners, level)
     }
 
-    /// Two listeners at one address would be found out only when the node has joined. Port 0 is a port of its own each time.
+    /// Rejects two listeners with the same address, which would otherwise fail only after the node has joined. Port 0
+    /// never conflicts.
     private static func checkDistinct(_ addresses: [(name: String, address: PeerAddress?)]) throws {
         var owners: [PeerAddress: String] = [:]
         for case (let name, let address?) in addresses where address.port != 0 {

@@ -3,8 +3,8 @@ import Configuration
 import GyreInquiries
 import GyreMembership
 
-/// The settings of `gyre serve`, found in three places: a flag wins over the environment (`GYRE_…`), which wins over
-/// the configuration file. Not `Sendable`; one owner.
+/// Reads the settings of `gyre serve`. A flag overrides the environment (`GYRE_…`), which overrides the configuration
+/// file. Not thread-safe.
 final class ServeSettings {
     /// Every name that a configuration file may contain.
     static let names = Set(
@@ -18,10 +18,10 @@ final class ServeSettings {
         ] + TLSServeFlags.names + AuditFlags.names)
     /// Other names of settings. Client commands and bucket properties use these for R and W.
     static let aliases = ["r": "reads", "w": "writes"]
-    /// Those that may have several values.
+    /// The settings that may have several values.
     private static let lists: Set<String> = ["seed", "http-allowed-host", "audit-bucket"]
 
-    /// Where the settings that were asked for were found.
+    /// The origin of each setting that has been read.
     private(set) var origins: [String: SettingOrigin] = [:]
     private var readers = [
         (SettingOrigin.environment, ConfigReader(provider: EnvironmentVariablesProvider().prefixKeys(with: "gyre")))
@@ -30,7 +30,8 @@ final class ServeSettings {
     /// For each setting that the environment sets under an alias, that alias.
     private var aliasesInEnvironment: [String: String] = [:]
 
-    /// Reads the environment, and the file if there is one; refuses names that mean nothing.
+    /// Reads the environment and the optional file. An unknown name is an error in the file, and a warning in the
+    /// environment.
     init(file: String?) throws {
         EnvironmentNames.warn()
         try self.readAliasVariables()
@@ -68,18 +69,18 @@ final class ServeSettings {
         return ConfigReader(provider: InMemoryProvider(values: Dictionary(uniqueKeysWithValues: values)))
     }
 
-    /// From now on a setting is looked for as if its variable were not set.
+    /// Makes later lookups of a setting ignore its environment variable.
     func ignoreVariable(of name: String) {
         self.ignoredVariables.insert(name)
         self.origins[name] = nil
     }
 
-    /// A setting's text.
+    /// Reads a setting as a string.
     func text(_ flag: String?, _ name: String) -> String? {
         self.first(flag, name) { $0.string(forKey: ConfigKey([name])) }
     }
 
-    /// A setting's texts: flags repeated, a YAML list, or one text with commas.
+    /// Reads a list from repeated flags, a YAML list or a comma-separated string.
     func texts(_ flags: [String], _ name: String) -> [String] {
         func read(_ reader: ConfigReader) -> [String]? {
             guard let text = reader.string(forKey: ConfigKey([name])) else {
@@ -101,7 +102,7 @@ final class ServeSettings {
         return found?.0
     }
 
-    /// What `read` makes of a setting's text; where that is nil, the refusal says what the setting must be.
+    /// Parses a setting with `read`. If `read` returns nil, throws an error saying that the setting must be `wanted`.
     func value<Value>(
         _ flag: String?, _ name: String, mustBe wanted: String, _ read: (String) -> Value?
     ) throws(CommandFailure) -> Value? {
@@ -114,23 +115,23 @@ final class ServeSettings {
     func label(_ name: String) -> String { self.origins[name] == .flag ? "--\(name)" : name }
 
     private func refusal(_ name: String, _ wanted: String, _ text: String) -> CommandFailure {
-        // Nobody sees a variable who looks at the command and its file.
+        // Name the variable, because it is visible neither on the command line nor in the file.
         let variable = EnvironmentNames.spelt(self.aliasesInEnvironment[name] ?? name)
         let place = self.origins[name] == .environment ? " (from GYRE_\(variable))" : ""
         return CommandFailure(.usage, "\(self.label(name)) must be \(wanted), not '\(text)'\(place)")
     }
 
-    /// A setting's whole number.
     func integer(_ flag: Int?, _ name: String) throws -> Int? {
         try self.value(flag.map(String.init), name, mustBe: "a whole number") { Int($0) }
     }
 
-    /// A setting that is on or off.
+    /// Reads a setting that is on or off.
     func isOn(_ flag: String?, _ name: String) throws -> Bool? {
         try self.value(flag, name, mustBe: "on or off", SwitchText.value)
     }
 
-    /// A setting that is one of a few words in any case, among them `off` and the word for `on`.
+    /// Reads a setting whose value is one of a few case-insensitive words. Any spelling of "on" is read as the word
+    /// `on`, and any spelling of "off" as `off`.
     func mode<Mode>(
         _ flag: String?, _ name: String, mustBe wanted: String, on: String, _ read: (String) -> Mode?
     ) throws -> Mode? {
@@ -139,12 +140,12 @@ final class ServeSettings {
         }
     }
 
-    /// A setting's number of bytes.
+    /// Reads a size in bytes.
     func bytes(_ flag: String?, _ name: String) throws -> Int? {
         try self.value(flag, name, mustBe: "a whole number of bytes, or a size such as 512MiB", SizeText.bytes)
     }
 
-    /// A setting's length of time; nil inside for `off`, where that is allowed.
+    /// Reads a duration. Returns nil if the setting is absent, and `.some(nil)` if it is `off` and `mayBeOff` is true.
     func duration(_ flag: String?, _ name: String, mayBeOff: Bool) throws -> Duration?? {
         let wanted = "a duration such as 10m" + (mayBeOff ? ", or off" : "")
         return try self.value(flag, name, mustBe: wanted) { text -> Duration?? in
@@ -153,14 +154,15 @@ final class ServeSettings {
         }
     }
 
-    /// A file that is written unless the setting is off.
+    /// Reads the path of an output file. Returns nil if the setting is absent or off.
     func path(_ flag: String?, _ name: String) throws -> String? {
         guard let text = self.text(flag, name), !SwitchText.isNone(text) else { return nil }
         guard SwitchText.value(text) == nil else { throw self.refusal(name, "a file path or off", text) }
         return HomePath.expanded(text)
     }
 
-    /// A setting's address; `host` and `port` take the place of what it leaves out. Nil also for `off`, where that is allowed.
+    /// Reads an address, using `host` and `port` as defaults for its missing parts. Returns nil if the setting is
+    /// absent, or if it is `off` and `mayBeOff` is true.
     func address(
         _ flag: String?, _ name: String, host: String? = nil, port: UInt16? = nil, mayBeOff: Bool = true
     ) throws -> PeerAddress? {
@@ -172,7 +174,7 @@ final class ServeSettings {
         return address
     }
 
-    /// The addresses of nodes in a setting.
+    /// Reads a list of node addresses.
     func addresses(_ flags: [String], _ name: String) throws -> [PeerAddress] {
         try self.texts(flags, name).words.map { text in
             guard let address = PeerAddress(typed: text, port: PeerAddress.standard.port) else {

@@ -2,14 +2,14 @@ import Dispatch
 import Glibc
 import Synchronization
 
-/// SIGTERM and SIGINT: the first asks for a graceful stop, the second ends the process at once.
+/// Handles SIGTERM and SIGINT. The first signal requests a graceful stop, and the second ends the process immediately.
 ///
 /// Signals are caught from the end of `init` until `cancel`.
 final class StopSignals {
     private let sources: [any DispatchSourceSignal]
 
-    /// Calls `stop` with the first signal, on a task of its own. Returns once signals are really caught, because
-    /// whoever reads the `ready` line may send one at once.
+    /// Arranges for the first signal to call `stop` in a new task. Returns only when the handlers are installed,
+    /// because a supervisor may send a signal as soon as it reads the `ready` line.
     init(_ stop: @escaping @Sendable (Int32) async -> Void) async {
         let seen = SeenSignals()
         let queue = DispatchQueue(label: "gyre.signals")
@@ -29,7 +29,7 @@ final class StopSignals {
         }
     }
 
-    /// Leaves signals to the system again.
+    /// Stops handling the signals.
     func cancel() { for source in self.sources { source.cancel() } }
 
     private final class SeenSignals: Sendable {

@@ -4,7 +4,7 @@ import GyreSecurity
 import GyreServer
 import GyreTLS
 
-/// How a node encrypts its connections.
+/// The TLS options of `gyre serve`.
 struct TLSServeFlags: ParsableArguments {
     @Option(
         name: .customLong("tls"),
@@ -29,13 +29,13 @@ struct TLSServeFlags: ParsableArguments {
     /// The names of these settings.
     static let names = ["tls", "tls-cert", "tls-key", "tls-ca"]
 
-    /// What the node is told; nil for connections that are not encrypted.
+    /// Returns the node's TLS settings, or nil if TLS is off.
     func settings(_ settings: ServeSettings) throws -> TLSSettings? {
         let mode = try settings.mode(self.mode, "tls", mustBe: "off, prefer or require", on: "require") {
             TLSMode(rawValue: $0)
         }
         guard mode != .off else { return nil }
-        // Commands read GYRE_TLS_CA too, so it is often exported for them. Alone, or as `system`, it cannot be meant for a node.
+        // GYRE_TLS_CA is often exported for client commands. Ignore it if it is `system` or the only TLS setting.
         let isOfCommands = { settings.origins["tls-ca"] == .environment }
         if settings.text(self.authorities, "tls-ca") == TLSClientFlags.system, isOfCommands() {
             settings.ignoreVariable(of: "tls-ca")

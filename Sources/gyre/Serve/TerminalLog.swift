@@ -1,16 +1,17 @@
 import Logging
 
 extension StandardStreams {
-    /// The log on standard error: names and reasons from other nodes are in it.
+    /// Creates the log handler for standard error. On a terminal it escapes control characters, because log lines
+    /// contain text from other nodes.
     static func makeLogHandler(_ label: String) -> any LogHandler {
         self.isErrorTerminal
             ? StreamLogHandler(label: label, stream: TerminalLog()) : StreamLogHandler.standardError(label: label)
     }
 }
 
-/// Standard error when it is a terminal.
+/// Writes log messages to standard error when that is a terminal.
 private struct TerminalLog: TextOutputStream {
-    /// Writes one message, which ends with a new line.
+    /// Writes one message, which ends with a newline.
     func write(_ message: String) {
         StandardStreams.writeError(message.last == "\n" ? String(message.dropLast()) : message)
     }

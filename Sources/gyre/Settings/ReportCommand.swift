@@ -4,7 +4,7 @@ import GyreMembership
 import GyreReports
 import GyreSystem
 
-/// Writes what a bug report needs into one file.
+/// Writes the diagnostics for a bug report to one file.
 struct ReportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "report",
@@ -27,7 +27,7 @@ struct ReportCommand: AsyncParsableCommand {
     func run() async throws {
         try await self.cluster.withClient { client in
             let report = try await BugReport.gather(client, timeout: self.cluster.timeout.duration)
-            // That a node is silent is what many reports are about, and so no failure.
+            // An unresponsive node does not fail the command, because it is often the subject of the report.
             _ = ChosenNodes.tellOfSilent(report.answers)
             let path = self.output ?? report.fileName
             guard path != "-" else { return StandardStreams.write(lines: String(report.text.dropLast())) }

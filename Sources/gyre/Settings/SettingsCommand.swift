@@ -9,7 +9,7 @@ import GyreServer
 import Logging
 import NIOCore
 
-/// Shows the settings of the running nodes, and changes some.
+/// Shows the settings of the running nodes, and changes them at run time.
 struct SettingsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings",
@@ -24,7 +24,7 @@ struct SettingsCommand: AsyncParsableCommand {
         subcommands: [Show.self, Change.self, Reset.self], defaultSubcommand: Show.self
     )
 
-    /// Values and where they come from.
+    /// Shows the value and origin of each setting.
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show the value and origin of each setting.")
@@ -45,7 +45,7 @@ struct SettingsCommand: AsyncParsableCommand {
         }
     }
 
-    /// Other values, until the next start.
+    /// Changes settings until the node restarts.
     struct Change: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Change settings on running nodes until they restart.",
@@ -82,7 +82,7 @@ struct SettingsCommand: AsyncParsableCommand {
         }
     }
 
-    /// The values of the start again.
+    /// Restores the values that the nodes were started with.
     struct Reset: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "reset", abstract: "Restore the values that the nodes were started with.")
@@ -95,7 +95,7 @@ struct SettingsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let given = try self.names.map(SettingsCommand.changeable)
-            // Releasing a hold cannot be undone, and older nodes do not know the setting.
+            // A plain reset skips hold-format: a release cannot be undone, and older nodes do not know the setting.
             let names = SettingsChange.Name.allCases.filter { given.isEmpty ? $0 != .holdFormat : given.contains($0) }
             try await self.chosen.change(names.map { SettingsChange.Item($0, .atStart) }, self.cluster)
         }
@@ -114,7 +114,7 @@ struct SettingsCommand: AsyncParsableCommand {
             "\(name) cannot be changed with this command; the settings that can be changed are \(names)")
     }
 
-    /// Reads `NAME=VALUE` as `gyre serve` reads the value.
+    /// Parses `NAME=VALUE`. The value has the same syntax as for `gyre serve`.
     private static func item(_ assignment: String) throws -> SettingsChange.Item {
         let parts = assignment.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2 else { throw ValidationError("expected SETTING=VALUE, not '\(assignment)'") }
@@ -145,7 +145,7 @@ struct SettingsCommand: AsyncParsableCommand {
     }
 }
 
-/// The nodes that a command about settings is for.
+/// The nodes that a settings command applies to.
 struct ChosenNodes: ParsableArguments {
     @Option(
         name: .customLong("on"),
@@ -158,7 +158,7 @@ struct ChosenNodes: ParsableArguments {
         try await self.show(SettingsChange(items), only: items.map(\.name.rawValue), cluster)
     }
 
-    /// Asks, and prints the settings of the answers. A node that gave none makes the command fail.
+    /// Sends `question` to the chosen nodes and prints the settings that they return. Fails if any node returns none.
     fileprivate func show<Asked: Question>(
         _ question: Asked, only settings: [String]?, _ cluster: ClusterOptions
     ) async throws where Asked.Answer == SettingsQuestion.Answer {
@@ -193,13 +193,13 @@ struct ChosenNodes: ParsableArguments {
         var answers: [MemberAnswer<Asked.Answer>] = []
         for member in members where self.names.contains(where: { isCalled(member, $0) }) {
             answers.append(await client.inquire(question, of: member, timeout: timeout))
-            // After the first node, the summary has to show which nodes have applied a change.
+            // Only the first node's denial aborts. After that, the summary must show which nodes applied a change.
             if answers.count == 1, case .failure(let error) = answers[0].result, error.isDenied { throw error }
         }
         return answers
     }
 
-    /// Names each node that gave no answer, with the cause, and says whether there is one.
+    /// Prints each node that did not return an answer, with the cause. Returns whether there was any such node.
     static func tellOfSilent<Answer>(_ answers: [MemberAnswer<Answer>], isChange: Bool = false) -> Bool {
         var isAny = false
         for answer in answers {

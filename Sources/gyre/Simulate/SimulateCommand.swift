@@ -4,7 +4,7 @@ import GyreBase
 import GyreReports
 import GyreSimulator
 
-/// `gyre simulate`: runs whole clusters in virtual time under faults and checks that they keep every promise.
+/// `gyre simulate`: runs whole clusters in virtual time with injected faults, and checks their invariants.
 struct SimulateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
@@ -209,13 +209,13 @@ struct SimulateCommand: AsyncParsableCommand {
     /// The seed that this task is running, for the report of a failed `invariant`.
     @TaskLocal private static var currentSeed: UInt64?
 
-    /// The sum of all runs, and the only run when there is one.
+    /// The totals of all runs. `last` is used only when there is a single run.
     private struct Outcome: Sendable {
         var total = SimulationBatch()
         var last: SimulationResult?
     }
 
-    /// Two threads take every other seed; runs share nothing.
+    /// Runs the seeds in two parallel tasks, which take alternate seeds. Runs share no state.
     private static func run(_ first: SimulationOptions, seeds: UInt64) async -> Outcome {
         await withTaskGroup(of: Outcome.self) { group in
             for lane in 0..<min(2, seeds) {

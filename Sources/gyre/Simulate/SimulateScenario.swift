@@ -5,11 +5,11 @@ import GyreReports
 import GyreSimulator
 import GyreSystem
 
-/// `gyre simulate --scenario`: plays one story and compares what came out with what is written in it.
+/// `gyre simulate --scenario`: runs one scenario and compares its results with the expected results in the file.
 extension SimulateCommand {
-    /// Plays the scenario in the file at `path`, and with `--rewrite` writes what came out back into it.
+    /// Runs the scenario in the file at `path`. With `--rewrite`, writes the actual results back to the file.
     ///
-    /// - Throws: `ExitCode` 1 when a line came out otherwise or a promise was broken, `CommandFailure` otherwise.
+    /// - Throws: `ExitCode` 1 if a result differs or an invariant was violated, and `CommandFailure` for other errors.
     func play(_ path: String) throws {
         let outcome = ScenarioRunner.run(try Self.read(path))
         if self.rewrite { try AtomicFile.replace(path, with: Array(outcome.text.utf8)) }
@@ -33,8 +33,8 @@ extension SimulateCommand {
         if outcome.violation != nil || (outcome.difference != nil && !self.rewrite) { throw ExitCode(1) }
     }
 
-    /// Ends the node called `name` at each of its steps in the last run of the scenario at `path`; exit code 1 when a promise was
-    /// broken after one of them.
+    /// Repeats the scenario at `path`, crashing the node `name` at each of its steps during the last `run` line. Exits
+    /// with code 1 if any of these crashes leads to an invariant violation.
     func sweep(_ path: String, crashing name: String) throws {
         let scenario = try Self.read(path)
         let found: CrashSweep?
@@ -69,7 +69,7 @@ extension SimulateCommand {
         if !sweep.failures.isEmpty { throw ExitCode(1) }
     }
 
-    /// A sweep as JSON; nil when a promise was broken before any crash, and no step was counted.
+    /// Formats a crash sweep as JSON. `sweep` is nil if an invariant was violated before any crash.
     private func document(
         _ path: String, _ name: String, _ sweep: CrashSweep?, brokenBefore violation: Violation? = nil
     ) -> JSONText {
@@ -106,7 +106,7 @@ extension SimulateCommand {
         do { return try Scenario(parsing: text) } catch { throw CommandFailure(.usage, "\(path), \(error)") }
     }
 
-    /// The text of a scenario or a schedule.
+    /// Reads a scenario or schedule file.
     static func readText(_ path: String) throws -> String {
         let bytes: [UInt8]
         do { bytes = try StandardStreams.readText(path, bytesMax: Scenario.bytesMax) } catch {

@@ -1,10 +1,10 @@
 import GyreMembership
 
 extension PeerAddress {
-    /// Where a node listens unless it is told otherwise.
+    /// The default listen address of a node.
     static let standard = PeerAddress(host: "127.0.0.1", port: 7400)
 
-    /// `HOST:PORT`; also `PORT` or `:PORT` alone where there is a `host` to go with it, and `HOST` alone where there is a `port`.
+    /// Parses `HOST:PORT`. Also accepts `PORT` or `:PORT` if `host` is given, and `HOST` if `port` is given.
     init?(typed text: String, host: String? = nil, port: UInt16? = nil) {
         let digits = text.dropFirst(text.hasPrefix(":") ? 1 : 0)
         if digits.allSatisfy(\.isNumber) {
@@ -13,7 +13,7 @@ extension PeerAddress {
         } else if let whole = PeerAddress(parsing: text) {
             self = whole
         } else {
-            // Neither a switch nor 10.0.0.1.7400 is the name of a machine.
+            // Words such as "off" and typos such as 10.0.0.1.7400 are not host names.
             let isNumeric = text.allSatisfy { $0.isNumber || $0 == "." }
             guard let port, SwitchText.value(text) == nil, !SwitchText.isNone(text),
                 !isNumeric || text.split(separator: ".").count == 4
@@ -24,6 +24,6 @@ extension PeerAddress {
 }
 
 extension Sequence<String> {
-    /// The words in these texts, which commas or spaces keep apart.
+    /// The words of these strings, split at commas and whitespace.
     var words: [String] { self.flatMap { $0.split { $0 == "," || $0.isWhitespace }.map(String.init) } }
 }

@@ -5,7 +5,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// What every command that talks to a cluster takes.
+/// The options shared by all commands that connect to a cluster.
 struct ClusterOptions: ParsableArguments {
     @Option(
         name: .customLong("node"),
@@ -45,10 +45,9 @@ struct ClusterOptions: ParsableArguments {
 
 /// R, W, PR or PW on the command line: a number, `one`, `quorum` or `all`.
 struct ReplicaCountText: ExpressibleByArgument {
-    /// What it means.
     let count: ReplicaCount
 
-    /// Reads the four forms; nil for anything else.
+    /// Parses one of the four forms. Returns nil for anything else.
     init?(argument: String) {
         guard let size = QuorumSize(parsing: argument) else { return nil }
         switch size {
@@ -66,11 +65,11 @@ struct KeyOptions: ParsableArguments {
     @Option(help: "Bucket that contains the key.") var bucket = "default"
     @Argument(help: "The key, either literal or in the encoded form that 'gyre keys' prints.") var key: KeyText
 
-    /// Both, within their limits.
+    /// Returns the bucket and key as an `ObjectName`. Throws if either has an invalid length.
     func name() throws(GyreError) -> ObjectName { try objectName(self.bucket, self.key) }
 }
 
-/// A bucket and a key within their limits; `badRequest` names the limit.
+/// Creates an `ObjectName`. Throws `badRequest`, stating the limit, if the bucket or key has an invalid length.
 func objectName(_ bucket: String, _ key: KeyText) throws(GyreError) -> ObjectName {
     do throws(ObjectNameError) {
         return try ObjectName(bucket: ByteBuffer(string: bucket), key: key.bytes)

@@ -4,7 +4,7 @@ import GyreClient
 import GyreReports
 import GyreSystem
 
-/// Why a command ends without success: its exit code, and the line for a person.
+/// The failure of a command, with its exit code and a human-readable message.
 struct CommandFailure: Error {
     let code: ExitCode
     let message: String
@@ -31,7 +31,7 @@ func partialFailure(_ error: any Error, after progress: String) -> any Error {
     }
 }
 
-/// Runs the body of a command; turns every failure into one line on standard error and the promised exit code.
+/// Runs the body of a command, and converts a failure into one line on standard error and its documented exit code.
 ///
 /// - Parameter json: also prints the failure as one JSON document on standard output.
 func reportingFailures(json: Bool, _ body: () async throws -> Void) async throws {
@@ -57,7 +57,7 @@ func reportingFailures(json: Bool, _ body: () async throws -> Void) async throws
 }
 
 extension GyreError {
-    /// What the process ends with.
+    /// The exit code of a command that fails with this error.
     var exitCode: ExitCode {
         switch self.code {
         case .unavailable, .unknown, .overloaded, .timeout, .connectionLost: .quorumMissed
@@ -69,7 +69,7 @@ extension GyreError {
     }
 }
 
-/// What could not be read or written, in words for a person.
+/// An I/O error with a human-readable description.
 protocol InputOutputError: Error, CustomStringConvertible {}
 
 extension InputError: InputOutputError {}

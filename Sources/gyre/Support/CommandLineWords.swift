@@ -1,33 +1,34 @@
 import ArgumentParser
 
-/// The words of a command line, told apart by what the help of its command lists: ArgumentParser keeps its own account of that to itself.
+/// Classifies the words of a command line. It uses the command's help text, because ArgumentParser does not expose its
+/// own list of options.
 struct CommandLineWords {
-    /// What a word is by its place.
+    /// The role of a word in the command line.
     enum Role {
         /// The name of a command.
         case command
-        /// An option or flag that the command has, help aside.
+        /// An option or flag of the command, other than `--help` and `--version`.
         case option
-        /// The word behind an option that takes one.
+        /// The value that follows an option.
         case optionValue
-        /// A key, a value or a name; also `--` and all behind it.
+        /// A key, value or name. This includes `--` and every word after it.
         case argument
-        /// It begins with a dash, and is none of these.
+        /// Any other word that begins with a dash.
         case stray
     }
 
-    /// One for each word.
+    /// The role of each word.
     let roles: [Role]
     /// The names of the command's options and flags, with their dashes.
     let options: [String]
-    /// How many arguments the command has; a list counts once.
+    /// The number of positional arguments that the command takes. A list counts as one.
     let argumentCount: Int
-    /// Whether the command only has others below it.
+    /// Whether the command is a group of subcommands.
     let isGroup: Bool
     /// Whether the group runs one of its commands when none is named.
     let hasDefaultCommand: Bool
 
-    /// Looks at the arguments without the program's name.
+    /// Classifies the arguments, which do not include the name of the program.
     init(_ words: [String]) {
         var command: any ParsableCommand.Type = Gyre.self
         var roles: [Role] = []
@@ -58,6 +59,6 @@ struct CommandLineWords {
         self.roles = roles
     }
 
-    /// The places of the words that have `role`.
+    /// The indices of the words that have `role`.
     func places(of role: Role) -> [Int] { self.roles.indices.filter { self.roles[$0] == role } }
 }

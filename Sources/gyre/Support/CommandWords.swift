@@ -1,16 +1,16 @@
 import ArgumentParser
 
-/// The words that name a command. A word that another store has for exactly the same thing is taken; one for something similar is
-/// answered with the command that does it, and a mistyped one with the command that was meant.
+/// Resolves command names. The name that another store uses for the same command is accepted as an alias. The name of a
+/// similar command, or a mistyped name, gives an error that suggests the right command.
 enum CommandWords {
-    /// The same thing under another name.
+    /// Aliases, mapped to the commands that they stand for.
     private static let same = [
         "set": "put", "del": "delete", "rm": "delete", "ls": "keys", "list": "keys", "members": "status",
         "nodes": "status", "version": "--version", "bucket ls": "list", "bucket get": "show",
         "bucket flush": "clear", "bucket empty": "clear",
     ]
 
-    /// What does something like it.
+    /// Commands of other stores, mapped to the closest equivalent in Gyre.
     private static let similar = [
         "cat": "'gyre get KEY', with --raw to print only the bytes of the value",
         "scan": "'gyre keys', with --limit and --cursor for paging", "find": "'gyre keys --prefix TEXT'",
@@ -29,9 +29,9 @@ enum CommandWords {
         "bucket delete": "'gyre bucket clear BUCKET' to delete all keys in a bucket",
     ]
 
-    /// The arguments with the names that Gyre has for their commands.
+    /// Returns the arguments with aliases replaced by Gyre's command names.
     ///
-    /// - Throws: `CommandFailure` for a command that there is not, with the one that helps.
+    /// - Throws: `CommandFailure` with a suggestion if the command is unknown.
     static func resolved(_ arguments: [String]) throws(CommandFailure) -> [String] {
         var words = arguments
         var command: any ParsableCommand.Type = Gyre.self
@@ -42,7 +42,7 @@ enum CommandWords {
             guard !commands.isEmpty, !words[index].hasPrefix("-"), words[index] != "help" else { break }
             words[index] = Self.same[path + words[index]] ?? words[index]
             guard let found = commands.first(where: { $0.configuration.commandName == words[index] }) else {
-                // 'gyre help WORD' shows all commands, and so does an option.
+                // ArgumentParser handles options and 'gyre help WORD' itself, by showing all commands.
                 guard !isHelp, !words[index].hasPrefix("-") else { break }
                 throw self.failure(path, words[index], commands.compactMap { $0.configuration.commandName })
             }
@@ -61,8 +61,8 @@ enum CommandWords {
         return CommandFailure(.usage, "\(what); did you mean 'gyre \(path)\(meant)'?")
     }
 
-    /// ArgumentParser's message about an unknown option names whatever option is as short (`--raw` for `--wait`); here it names the one that
-    /// was meant, or none.
+    /// Corrects the suggestion in ArgumentParser's "Unknown option" message, which can name any option of a similar
+    /// length (`--raw` for `--wait`). The corrected message suggests a close match or nothing.
     static func corrected(_ message: String, _ arguments: [String]) -> String {
         var lines = message.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         let parts = lines[0].split(separator: "'", omittingEmptySubsequences: false)

@@ -1,9 +1,10 @@
 import FoundationEssentials
 import Glibc
 
-/// The variables that begin with `GYRE_`.
+/// Reads and checks the environment variables that begin with `GYRE_`.
 enum EnvironmentNames {
-    /// What the scripts of this project read (`cluster/lib.sh`, `Tests`), and is often exported beside the settings.
+    /// Variables that the project's scripts and tests read (`cluster/lib.sh`, `Tests`). They are often exported
+    /// together with the settings.
     private static let ofScripts: Set<String> = [
         "BINARY", "CLUSTER_HOME", "CLUSTER_PORT", "CLUSTER_REGION", "FUZZ", "FUZZ_SECONDS", "IDENTITY_ROUNDS",
         "OLD_BINARY",
@@ -11,25 +12,26 @@ enum EnvironmentNames {
         "TORTURE_SECONDS",
     ]
 
-    /// Those that no setting of a node is named after.
+    /// Variables that do not correspond to a node setting.
     private static let others = ["NODES", "USER", "SECRET", "SECRET_FILE", "CONFIG", "CLIENT_CONFIG"]
 
-    /// The value of `GYRE_` and `name`; nil for an empty one as well.
+    /// The value of `GYRE_<name>`, or nil if it is unset or empty.
     static func value(_ name: String) -> String? { self.value(ofWhole: "GYRE_" + name) }
 
-    /// The same for a variable of any name.
+    /// The value of the variable with exactly this name, or nil if it is unset or empty.
     static func value(ofWhole name: String) -> String? {
         guard let value = getenv(name), value.pointee != 0 else { return nil }
         return String(cString: value)
     }
 
-    /// The path in `GYRE_` and `name`, with `~` expanded.
+    /// The path in `GYRE_<name>`, with `~` expanded.
     static func path(_ name: String) -> String? { self.value(name).map(HomePath.expanded) }
 
-    /// What follows `GYRE_` in the variable of a setting.
+    /// The name of a setting's variable, without the `GYRE_` prefix.
     static func spelt(_ setting: String) -> String { setting.uppercased().replacing("-", with: "_") }
 
-    /// Names on standard error those that set nothing, and as a rule are mistyped; only the first time.
+    /// Warns on standard error about unknown `GYRE_` variables, which are usually typos. Only the first call has an
+    /// effect.
     static func warn() { self.warnOnce }
 
     private static let warnOnce: Void = {

@@ -1,23 +1,23 @@
 import ArgumentParser
 
-/// What the process says to its caller when it ends (docs/reference/cli.md); a promise to scripts, never renumbered.
+/// The exit codes of the process (docs/reference/cli.md). Scripts depend on them, so they must never be renumbered.
 extension ExitCode {
-    /// The key is not there.
+    /// The key does not exist.
     static let notFound = ExitCode(1)
-    /// `gyre status --check` has found something that somebody should look at; a warning to most monitoring systems.
+    /// `gyre status --check` found a problem. Most monitoring systems treat this code as a warning.
     static let notHealthy = ExitCode(1)
-    /// After an import or a restore, the cluster does not have all that the source has.
+    /// After an import or a restore, the cluster lacks some of the source's data.
     static let different = ExitCode(1)
-    /// Too few replicas answered, or too late.
+    /// Too few replicas responded in time.
     static let quorumMissed = ExitCode(2)
     /// There are siblings where exactly one value was asked for.
     static let siblings = ExitCode(3)
-    /// The command makes no sense; what ArgumentParser itself ends with as well.
+    /// The command line is invalid. ArgumentParser uses the same code.
     static let usage = ExitCode(64)
     /// No node could be reached.
     static let unreachable = ExitCode(69)
-    /// Something could not be read, written or listened on.
+    /// Reading, writing or listening on a socket failed.
     static let inputOutput = ExitCode(74)
-    /// A signal has ended the command, as shells say it.
+    /// A signal ended the command. Shells use the same convention.
     static func interrupted(by signal: Int32) -> ExitCode { ExitCode(128 + signal) }
 }

@@ -13,7 +13,8 @@ enum HomePath {
         return self.hasStore(path) ? path : self.inHome(path)
     }
 
-    /// Whether a node has used the directory. One that exists but cannot be searched may have a store too.
+    /// Whether a node has used the directory. A directory that exists but cannot be searched is assumed to have a
+    /// store.
     static func hasStore(_ path: String) -> Bool {
         ["/identity.json", "/store"].contains { access(path + $0, F_OK) == 0 }
             || access(path, F_OK) == 0 && access(path, X_OK) != 0

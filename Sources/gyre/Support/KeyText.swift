@@ -2,18 +2,21 @@ import ArgumentParser
 import GyreReports
 import NIOCore
 
-/// A key as it is typed and as `gyre keys` prints it: most are a word as they are. One that no word can hold, or that would be taken for
-/// an option, is `--encoded-key=` with `%HH` for its bytes, as in a path of HTTP.
+/// A key as it is typed on the command line and printed by `gyre keys`. Most keys appear literally. A key that cannot
+/// be one argument, or that looks like an option, is written as `--encoded-key=` followed by its percent-encoded bytes,
+/// as in a URL.
 struct KeyText: ExpressibleByArgument {
     private static let option = "--encoded-key="
-    /// Put before such a word by `marked`, for ArgumentParser to take it for an argument. No word of a command line can have it.
+    /// The prefix that `marked` adds to an encoded key, so that ArgumentParser treats it as a positional argument. A
+    /// real argument cannot contain NUL.
     private static let mark: Character = "\0"
 
     let bytes: ByteBuffer
 
     init(_ bytes: ByteBuffer) { self.bytes = bytes }
 
-    /// Reads both forms, also behind `--`; nil where `%` has no two digits behind it.
+    /// Parses a literal or encoded key, even after `--`. Returns nil if a `%` in an encoded key is not followed by two
+    /// hexadecimal digits.
     init?(argument: String) {
         let word = argument.first == Self.mark ? argument.dropFirst() : argument[...]
         guard word.hasPrefix(Self.option) else {
@@ -34,24 +37,25 @@ struct KeyText: ExpressibleByArgument {
         self.bytes = bytes
     }
 
-    /// An argument that stands where options may, with a mark before it if it is an encoded key.
+    /// Prefixes `word` with the mark if it is an encoded key. Use this for words in positions where options are
+    /// allowed.
     static func marked(_ word: String) -> String { Self.isEncoded(word) ? "\(Self.mark)\(word)" : word }
 
     static func isEncoded(_ word: String) -> Bool { word.hasPrefix(Self.option) }
     static func isMarked(_ word: String) -> Bool { word.first == Self.mark }
-    /// A message without marks.
+    /// Removes the marks from an error message.
     static func unmarked(_ text: String) -> String { text.filter { $0 != Self.mark } }
 
-    /// The key, if it is text.
+    /// The key as a string, or nil if it is not valid UTF-8.
     var text: String? { String(validating: self.bytes.readableBytesView, as: UTF8.self) }
 
-    /// One word that `get` and all other commands take for this key.
+    /// The key as a single argument that `get` and all other commands accept.
     var word: String {
         if let text = self.text, !text.hasPrefix("-"), !text.unicodeScalars.contains(where: Self.isHard) { return text }
         return Self.option
             + self.bytes.readableBytesView.map { byte in
                 let character = Character(UnicodeScalar(byte))
-                // The rest means something to a shell or in a path.
+                // Other characters are encoded, because they are special in a shell or a URL path.
                 if character.isASCII, character.isLetter || character.isNumber || "-._~/:@,=".contains(character) {
                     return String(character)
                 }
@@ -59,12 +63,13 @@ struct KeyText: ExpressibleByArgument {
             }.joined()
     }
 
-    /// Whether a line cannot show `scalar`: a pipe has to carry a line, a terminal must not act on it either.
+    /// Whether `scalar` requires the encoded form. ASCII control characters could break the line, and a terminal must
+    /// not interpret any character.
     private static func isHard(_ scalar: Unicode.Scalar) -> Bool {
         scalar.value < 32 || StandardStreams.isTerminal && TerminalText.isActive(scalar)
     }
 
-    /// Its field in a JSON document: text as it is, other bytes in Base64 under a name of their own.
+    /// The JSON field for the key: `key` if it is valid UTF-8, and `key_base64` otherwise.
     var field: (String, JSONText) {
         self.text.map { ("key", .text($0)) } ?? ("key_base64", .text(base64(self.bytes.readableBytesView)))
     }

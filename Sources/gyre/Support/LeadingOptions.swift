@@ -26,7 +26,7 @@ struct LeadingOptions {
             var after = remaining
             let found = try Self.removeOptions(from: &after)
             let next = group.subcommands.first { $0.configuration.commandName == after.first }
-            // In `gyre settings --node HOST slow`, the option already follows its command, which is the default one.
+            // In `gyre settings --node HOST slow`, the option already follows its command, the default subcommand.
             if next == nil, group.defaultSubcommand != nil { break }
             words += remaining.dropLast(after.count)
             names += found

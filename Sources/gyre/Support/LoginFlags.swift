@@ -1,7 +1,7 @@
 import ArgumentParser
 import GyreClient
 
-/// Who a command asks as. A certificate in `--tls-cert` says it as well.
+/// The options that name the user to authenticate as. A certificate in `--tls-cert` can also identify the user.
 struct LoginFlags: ParsableArguments {
     @Option(
         help:
@@ -16,7 +16,8 @@ struct LoginFlags: ParsableArguments {
     /// The user that the flag or the environment names.
     var namedUser: String? { self.user ?? EnvironmentNames.value("USER") }
 
-    /// The login of `user`; `saved` is where its secret is unless the flag or the environment says.
+    /// Returns the credentials of `user`. `saved` is the secret file to use if neither the flag nor the environment
+    /// supplies the secret.
     func login(of user: String, saved: String?) throws -> ClientLogin {
         if self.secretFile == nil, let secret = EnvironmentNames.value("SECRET") {
             return ClientLogin(user: user, secret: SecretInput.unmarked(secret))

@@ -1,6 +1,7 @@
-/// Keeps words that only look like options from being taken for them. Pure functions on the arguments without the program's name.
+/// Prevents keys and values that look like options from being parsed as options. The argument lists do not include the
+/// name of the program.
 enum PlainWords {
-    /// Words by which somebody asks for help or the version, and for nothing to be done.
+    /// The options that only print the help or the version.
     private static let questions: Set<String> = [
         "-h", "--help", "-help", "--help-hidden", "-help-hidden", "--version", "--experimental-dump-help",
     ]
@@ -8,8 +9,11 @@ enum PlainWords {
     /// Commands that take a key.
     private static let keyCommands: Set<String> = ["put", "get", "delete", "incr", "collection", "explain", "ring"]
 
-    /// The arguments as they are to be read. The word behind the key of a put that has no other value is its value, unless it is an option
-    /// of put; then, too, if there is no other word. A key may stand as `gyre keys` prints it.
+    /// Rewrites the arguments so that ArgumentParser parses keys and values correctly. Encoded keys, as `gyre keys`
+    /// prints them, are marked as positional.
+    ///
+    /// If a put has no other value, the word after its key is the value, unless that word is an option of `put`. In
+    /// `put KEY WORD` with no further words, WORD is always the value.
     static func protected(_ arguments: [String]) -> [String] {
         guard let command = arguments.first, self.keyCommands.contains(command) else { return arguments }
         let line = CommandLineWords(arguments)
@@ -26,8 +30,8 @@ enum PlainWords {
         return words + ["--", value]
     }
 
-    /// Whether doing nothing but printing is what was asked for. A `-h` among other words may as well be what a script's variable held: it
-    /// counts only where the command has no place for a key, a value or a name.
+    /// Whether the arguments only ask for the help or the version. A `-h` among other words might be the value of a
+    /// script's variable, so it counts only where the command does not expect a key, value or name.
     static func askForHelp(_ arguments: [String]) -> Bool {
         let line = CommandLineWords(arguments)
         let rest = arguments.dropFirst(line.places(of: .command).count)
@@ -44,7 +48,8 @@ enum PlainWords {
             || word.hasPrefix("---")
     }
 
-    /// The word that was taken for a question: one of them, or one like `-the`, which is read as one flag for each letter, `-h` among them.
+    /// Returns the word that ArgumentParser mistook for a request for help. This can be a word like `-the`, which is
+    /// parsed as one flag per letter, including `-h`.
     static func mistaken(_ arguments: [String]) -> String? {
         arguments.prefix { $0 != "--" }.first { word in
             self.questions.contains(String(word.prefix { $0 != "=" })) || word.hasPrefix("--generate-completion-script")

@@ -3,13 +3,13 @@ import CArguments
 import Glibc
 import GyreReports
 
-/// Where the process begins: what ArgumentParser's own beginning does, and what it leaves out. Arguments that are no text are refused,
-/// wrong usage is a JSON document too where JSON was asked for, and a command that did nothing is no success.
+/// The entry point of the process. Unlike ArgumentParser's own entry point, it rejects arguments that are not UTF-8,
+/// reports usage errors as JSON with `--json`, and fails if a command line did nothing.
 @main
 enum Program {
     static func main() async {
         StandardStreams.openMissing()
-        // To write to somebody who went away is an error, which StandardStreams and sockets look at.
+        // Writing to a closed pipe or socket then returns an error, which StandardStreams and the sockets handle.
         signal(SIGPIPE, SIG_IGN)
         let words = (0..<max(0, Int(gyre_argument_count()))).compactMap { gyre_arguments()[$0] }
         let arguments = words.dropFirst().map { String(cString: $0) }
@@ -41,10 +41,10 @@ enum Program {
         }
     }
 
-    /// Ends as ArgumentParser would, with its message.
+    /// Exits with ArgumentParser's message and exit code for `error`.
     private static func end(_ error: any Error, _ arguments: [String], json: Bool) -> Never {
         let code = Gyre.exitCode(for: error)
-        // A failure of the command itself has said what it is, and is nothing but its exit code.
+        // A command that throws an `ExitCode` has already printed its error.
         guard !(error is ExitCode) else { Gyre.exit(withError: error) }
         if code.isSuccess {
             if PlainWords.askForHelp(arguments) { Gyre.exit(withError: error) }

@@ -1,7 +1,8 @@
 import Glibc
 import GyreSystem
 
-/// Secrets that somebody types or keeps in a file; never an argument, which every user of the machine can see.
+/// Reads secrets from a prompt or a file. A secret is never an argument, because every user of the machine could see
+/// it.
 enum SecretInput {
     private static let bytesMax = 4_096
 
@@ -15,7 +16,7 @@ enum SecretInput {
         guard !line.isEmpty else {
             throw CommandFailure(.usage, "the first line of \(path) is empty; it must contain the secret")
         }
-        // UTF-16 without its mark is valid UTF-8, with a zero for every other byte.
+        // UTF-16 without a byte order mark can be valid UTF-8 in which every other byte is zero.
         guard !line.contains(0), let text = String(validating: line, as: UTF8.self) else {
             throw CommandFailure(.usage, "the first line of \(path) is not UTF-8 text; save the file as UTF-8")
         }
@@ -26,14 +27,16 @@ enum SecretInput {
         return text
     }
 
-    /// A secret that has come out of a file by another way, such as `$(cat FILE)`, which keeps a mark in front and a carriage return behind.
+    /// Removes a leading byte order mark and a trailing carriage return. A secret keeps both if it was read with `$(cat
+    /// FILE)` or in a similar way.
     static func unmarked(_ text: String) -> String {
         var bytes = TextFile.utf8(Array(text.utf8))
         if bytes.last == UInt8(ascii: "\r") { bytes.removeLast() }
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// What somebody types at a terminal that does not show it.
+    /// Prompts for a secret on the terminal, with echo turned off.
+    ///
     /// - Parameter fileOption: the option to recommend when there is no terminal.
     static func prompted(_ prompt: String, fileOption: String, twice: Bool = false) throws -> String {
         guard isatty(STDIN_FILENO) == 1 else {

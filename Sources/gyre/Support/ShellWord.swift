@@ -1,6 +1,6 @@
-/// Words for a command line that is printed to be copied. Pure functions.
+/// Quotes words for command lines that are printed for the user to copy.
 enum ShellWord {
-    /// `word` as `sh` reads it back, in quotes only where it needs them.
+    /// Quotes `word` for `sh`, but only if it needs quotes.
     static func quoted(_ word: String) -> String {
         let isPlain = word.utf8.allSatisfy { byte in
             let character = Character(UnicodeScalar(byte))

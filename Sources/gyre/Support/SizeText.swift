@@ -14,11 +14,12 @@ extension SizeArgument: ExpressibleByArgument {
     var defaultValueDescription: String { String(self.bytes) }
 }
 
-/// Numbers of bytes as people write them. Pure functions.
+/// Parses human-readable sizes.
 enum SizeText {
     private static let units = [["", "b"]] + ["k", "m", "g", "t"].map { [$0, $0 + "b", $0 + "i", $0 + "ib"] }
 
-    /// `512MiB`, `512Mi`, `512mb`, `512M` and `0.5 GiB` are the same. Nil for anything else, and for more than an `Int` holds.
+    /// Returns the size in bytes. `512MiB`, `512Mi`, `512mb`, `512M` and `0.5 GiB` are equivalent. Returns nil if the
+    /// text is invalid or the size overflows `Int`.
     static func bytes(_ text: String) -> Int? {
         let digits = text.prefix { !$0.isLetter && !$0.isWhitespace }
         let unit = text.dropFirst(digits.count).drop(while: \.isWhitespace).lowercased()
@@ -29,7 +30,7 @@ enum SizeText {
             return overflow ? nil : bytes
         }
         guard let count = Double(digits) else { return nil }
-        // There are no parts of a byte.
+        // A fraction is rounded down if it has a unit, and rejected if it counts bytes.
         return Int(exactly: power == 0 ? count : (count * Double(factor)).rounded(.down))
     }
 }

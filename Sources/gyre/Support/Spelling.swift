@@ -1,11 +1,12 @@
-/// What somebody meant who mistyped a word. Pure functions.
+/// Suggests corrections for mistyped words.
 enum Spelling {
-    /// The candidate that `word` is most likely a mistyping or a part of; nil when none is near. Letter case does not count.
+    /// Returns the candidate that `word` most likely misspells or abbreviates, or nil if none is close. Case is
+    /// ignored.
     static func nearest(_ word: String, among candidates: some Sequence<String>) -> String? {
         let word = word.lowercased()
         let all = candidates.map { (name: $0, folded: $0.lowercased()) }
         let near = all.map { (name: $0.name, distance: self.distance(word, $0.folded), length: $0.folded.count) }
-            // One mistake in a short word, two from five letters on, three from eight on.
+            // Allow one edit in a short word, two from five letters, and three from eight letters.
             .filter { $0.distance <= (min(word.count, $0.length) + 1) / 3 }
         if let best = near.min(by: { $0.distance < $1.distance }) { return best.name }
         let related = all.filter {
@@ -14,7 +15,8 @@ enum Spelling {
         return related.count == 1 ? related[0].name : nil
     }
 
-    /// Letters to add, drop or change, and neighbours to swap, that make `b` of `a` (optimal string alignment).
+    /// The number of insertions, deletions, substitutions and adjacent swaps that turn `a` into `b` (optimal string
+    /// alignment).
     private static func distance(_ a: String, _ b: String) -> Int {
         let (a, b) = (Array(a), Array(b))
         var before: [Int] = []

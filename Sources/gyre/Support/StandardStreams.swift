@@ -1,14 +1,14 @@
 import Glibc
 import GyreSystem
 
-/// Standard output, input and error without Foundation. All text goes through here: what a terminal would act on is shown to it escaped,
-/// and goes elsewhere byte for byte.
+/// Standard input, output and error, without Foundation. All text output goes through this type. Control characters are
+/// escaped on a terminal, and written unchanged to a pipe or file.
 enum StandardStreams {
-    /// Opens what the process was started without. Else the first socket or file of the store would be standard output or error, and get
-    /// the lines that are meant for those. To be called before anything else is opened.
+    /// Opens /dev/null for each standard descriptor that is closed. Otherwise a socket or a file of the store could get
+    /// that descriptor and receive the process's output. Call this before anything else is opened.
     static func openMissing() {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
-            // The lowest number that is free is taken. Only for writing: to read from nowhere is an error, and no empty value.
+            // `open` uses the lowest free descriptor. It is write-only, so that a read fails instead of being empty.
             _ = open("/dev/null", O_WRONLY)
         }
     }
@@ -20,7 +20,7 @@ enum StandardStreams {
     /// Whether a terminal can move its cursor.
     static let canMoveCursor = getenv("TERM").map { String(cString: $0) } != "dumb"
 
-    /// The columns of the terminal that standard output is; nil when it is none.
+    /// The width of the terminal, or nil if standard output is not a terminal.
     static var columns: Int? {
         guard self.isTerminal else { return nil }
         var size = winsize()
@@ -29,11 +29,11 @@ enum StandardStreams {
         return Int(size.ws_col)
     }
 
-    /// `text` as standard output may have it.
+    /// Escapes `text` if standard output is a terminal.
     static func shown(_ text: String) -> String { self.isTerminal ? TerminalText.escaped(text) : text }
 
-    /// Writes all of `bytes` to standard output as they are, to a terminal as well; a reader that went away ends the process quietly, as
-    /// `head` expects.
+    /// Writes all of `bytes` to standard output without escaping, even on a terminal. A closed pipe ends the process
+    /// quietly, as `head` expects.
     static func write(_ bytes: some Sequence<UInt8>) {
         guard !self.writeAll(Array(bytes), to: STDOUT_FILENO) else { return }
         Glibc.exit(errno == EPIPE ? 0 : 74)
@@ -57,11 +57,11 @@ enum StandardStreams {
         for line in lines.split(separator: "\n", omittingEmptySubsequences: false) { self.writeError(String(line)) }
     }
 
-    /// Writes `text` to standard error as it is, to a terminal as well, without the end of a line. Whether anybody reads it changes nothing
-    /// about what happened, and so not the exit code either.
+    /// Writes `text` to standard error without escaping or a newline. Write errors are ignored, because they do not
+    /// change the outcome of the command or its exit code.
     static func writeErrorText(_ text: String) { _ = self.writeAll(Array(text.utf8), to: STDERR_FILENO) }
 
-    /// All bytes of a file, or of standard input for `-`; refuses more than `bytesMax`.
+    /// Reads a whole file, or standard input for `-`. Throws if it is larger than `bytesMax`.
     static func read(_ path: String, bytesMax: Int) throws(InputError) -> [UInt8] {
         let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw InputError("cannot open \(path): \(String(cString: strerror(errno)))") }
@@ -73,12 +73,12 @@ enum StandardStreams {
         return bytes
     }
 
-    /// The same for text that somebody has saved: in UTF-8, without a mark for the byte order.
+    /// Reads a text file like `read`, and returns it as UTF-8 without a byte order mark.
     static func readText(_ path: String, bytesMax: Int) throws(InputError) -> [UInt8] {
         TextFile.utf8(try self.read(path, bytesMax: bytesMax))
     }
 
-    /// Whether all was written; `errno` says why not.
+    /// Returns whether all bytes were written. On failure, `errno` has the cause.
     private static func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
         var written = 0
         while written < bytes.count {
@@ -95,7 +95,7 @@ enum StandardStreams {
     }
 }
 
-/// Why input could not be read, in words for a person.
+/// A failure to read input, with a human-readable description.
 struct InputError: Error, CustomStringConvertible {
     let description: String
 

@@ -1,6 +1,7 @@
-/// On and off as people write them, and as YAML libraries do: those of YAML 1.1 read `on` as a truth value, and save it as `true`.
+/// Parses on/off values. Boolean spellings are accepted too, because YAML 1.1 libraries read `on` as a Boolean and save
+/// it as `true`.
 enum SwitchText {
-    /// Nil for a word that is neither.
+    /// Returns nil if `text` means neither on nor off.
     static func value(_ text: String) -> Bool? {
         switch text.lowercased() {
         case "on", "true", "yes": true
@@ -9,6 +10,6 @@ enum SwitchText {
         }
     }
 
-    /// Whether `text` stands in the place of a value to say that there is none.
+    /// Whether `text` is `none` or any spelling of `off`.
     static func isNone(_ text: String) -> Bool { self.value(text) == false || text.lowercased() == "none" }
 }

@@ -2,9 +2,9 @@ import ArgumentParser
 import GyreClient
 import GyreSecurity
 
-/// How a command encrypts its connections. Each flag has a variable beside it, the same that a node reads.
+/// The TLS options of client commands. Each flag has an environment variable, which a node also reads.
 struct TLSClientFlags: ParsableArguments {
-    /// Stands in the place of a file for the authorities that the system trusts.
+    /// The value of `--tls-ca` that selects the system's trusted CAs.
     static let system = "system"
 
     @Option(
@@ -28,8 +28,9 @@ struct TLSClientFlags: ParsableArguments {
         completion: .file(), transform: HomePath.expanded)
     var key: String?
 
-    /// What the client is told; nil for connections that are not encrypted.
-    /// - Parameter saved: what counts where neither a flag nor the environment says.
+    /// Returns the client's TLS options, or nil if TLS is off.
+    ///
+    /// - Parameter saved: the values to use if neither a flag nor the environment sets them.
     func options(saved: TLSOptions) throws(CommandFailure) -> TLSOptions? {
         let certificate = self.certificate ?? EnvironmentNames.path("TLS_CERT")
         guard let authorities = self.authorities ?? EnvironmentNames.path("TLS_CA") ?? saved.authorities else {
@@ -41,8 +42,8 @@ struct TLSClientFlags: ParsableArguments {
             key: self.key ?? EnvironmentNames.path("TLS_KEY") ?? (certificate == nil ? saved.key : nil))
     }
 
-    /// Whether the flag or the environment names a certificate to be known by. In the environment of a node, as in its container, the
-    /// variable is that node's setting, unless the certificate is a user's.
+    /// Whether the flag or the environment names a client certificate. In a node's environment, such as its container,
+    /// the variable normally names the node's certificate. There it counts only if the certificate belongs to a user.
     var namesCertificate: Bool {
         guard self.certificate == nil else { return true }
         guard let path = EnvironmentNames.path("TLS_CERT") else { return false }

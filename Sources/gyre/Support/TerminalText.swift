@@ -1,11 +1,11 @@
 import GyreMessages
 import NIOCore
 
-/// Text as a terminal may show it. What comes from keys, values, names and other nodes must not move a cursor, set a title or turn the
-/// direction of the text around it. Pure functions.
+/// Makes text safe to show on a terminal. Text from keys, values, names and other nodes must not move the cursor, set
+/// the window title or change the text direction.
 enum TerminalText {
-    /// `text` with whatever a terminal would act on spelt as `\u001b`. JSON spells it the same way, so that a document stays the document
-    /// that it was.
+    /// Replaces each character that a terminal would interpret with an escape such as `\u001b`. JSON uses the same
+    /// syntax, so an escaped JSON document keeps its meaning.
     static func escaped(_ text: String, keeping kept: Set<Unicode.Scalar> = []) -> String {
         func isEscaped(_ scalar: Unicode.Scalar) -> Bool { self.isActive(scalar) && !kept.contains(scalar) }
         guard text.unicodeScalars.contains(where: isEscaped) else { return text }
@@ -23,20 +23,20 @@ enum TerminalText {
         return out
     }
 
-    /// The name of a bucket in a table, as grants spell it: one word, which no other bucket has.
+    /// Formats a bucket name for a table as a single unambiguous word, in the syntax of grants.
     static func bucket(_ name: [UInt8]) -> String { self.escaped(BucketScope.text(of: ByteBuffer(bytes: name))) }
 
-    /// Whether a terminal does something else with `scalar` than to show it.
+    /// Whether a terminal would interpret `scalar` instead of displaying it.
     static func isActive(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.properties.generalCategory {
         case .control, .lineSeparator, .paragraphSeparator: true
-        // Changes of direction and what cannot be seen; the two joiners are a part of words and of emoji.
+        // Direction marks and invisible characters. The two joiners are allowed, because words and emoji need them.
         case .format: scalar != "\u{200C}" && scalar != "\u{200D}"
         default: false
         }
     }
 
-    /// `text` in lines of at most `width` columns, broken at spaces; all but the first are indented.
+    /// Wraps `text` at spaces into lines of at most `width` columns. Continuation lines are indented.
     static func wrapped(_ text: String, width: Int) -> [String] {
         var lines: [String] = []
         var line = ""

@@ -1,6 +1,5 @@
-/// Columns of text as `kubectl` prints them: a line of headings, three spaces between columns, numbers to the right.
+/// A text table in the style of `kubectl`: a line of headings, three spaces between columns, and right-aligned numbers.
 struct TextTable {
-    /// One column.
     struct Column {
         let heading: String
         let isNumber: Bool
@@ -16,18 +15,19 @@ struct TextTable {
 
     init(_ columns: [Column]) { self.columns = columns }
 
-    /// Adds a row with one text a column.
+    /// Adds a row, which must have one cell per column.
     mutating func add(_ row: [String]) {
         precondition(row.count == self.columns.count, "\(row.count) texts for \(self.columns.count) columns")
-        // As it will be shown, or the columns would not stand below each other.
+        // Escape the cells now, so that the column widths match the displayed text.
         self.rows.append(row.map(StandardStreams.shown))
     }
 
-    /// The lines, headings first, without spaces at their ends. Columns stand closer where a terminal is narrow.
+    /// The lines of the table, headings first, without trailing spaces. The gaps between columns shrink on a narrow
+    /// terminal.
     var lines: [String] {
         let all = [self.columns.map(\.heading)] + self.rows
         let widths = self.columns.indices.map { column in all.map { $0[column].count }.max() ?? 0 }
-        // One space is enough between words, but not where words have spaces themselves.
+        // One space can separate columns, unless some cell contains a space.
         let least = all.contains { $0.contains { $0.contains(" ") } } ? 2 : 1
         let room = (StandardStreams.columns ?? .max) - widths.reduce(0, +)
         let gap = max(least, min(3, room / max(1, widths.count - 1)))

@@ -2,9 +2,10 @@ import ArgumentParser
 import GyreBase
 import GyreData
 
-/// A length of time as people write it: `500ms`, `1s`, `1.5s`, `5m`, `1h30m`, `7d`, `2 weeks`; a bare number means seconds.
+/// A human-readable duration, such as `500ms`, `1s`, `1.5s`, `5m`, `1h30m`, `7d` or `2 weeks`. A bare number means
+/// seconds.
 struct TimeText: ExpressibleByArgument, Hashable, Sendable {
-    /// The length, positive.
+    /// Always positive.
     let duration: Duration
 
     /// Whole milliseconds, at least 1.
@@ -13,7 +14,7 @@ struct TimeText: ExpressibleByArgument, Hashable, Sendable {
         return max(1, UInt64(clamping: seconds) &* 1_000 &+ UInt64(clamping: attoseconds / 1_000_000_000_000_000))
     }
 
-    /// Reads the forms above; nil for anything else, for zero and for more than a hundred years.
+    /// Parses the forms above. Returns nil for invalid text, zero, or more than a hundred years.
     init?(argument: String) {
         guard let span = TimeSpan(parsing: argument) else { return nil }
         self.duration = .nanoseconds(span.nanoseconds)
@@ -21,7 +22,6 @@ struct TimeText: ExpressibleByArgument, Hashable, Sendable {
 }
 
 extension TimeText {
-    /// Whole seconds.
     init(seconds: Int) { self.duration = .seconds(seconds) }
 
     /// Shown as a default in help.

@@ -2,23 +2,24 @@ import ArgumentParser
 import CYAML
 import Configuration
 
-/// The configuration file of a node or of a client as libyaml reads it: one mapping of names to scalars or lists of scalars.
+/// Reads the configuration file of a node or client with libyaml. The file is one mapping of names to scalars or lists
+/// of scalars.
 ///
-/// Used instead of swift-configuration's own reader, which brings all of Foundation with it (`Package.swift`).
+/// The reader of swift-configuration is not used, because it depends on all of Foundation (see `Package.swift`).
 enum YAMLSettings {
-    /// Why a text is no file of settings.
+    /// The reason why a text is not a valid configuration file.
     struct Failure: Error, CustomStringConvertible {
-        /// Counts from 1; nil where libyaml names none.
+        /// The line number, starting at 1, or nil if libyaml reports none.
         let line: Int?
         let reason: String
 
         var description: String { self.line.map { "line \($0): \(self.reason)" } ?? self.reason }
     }
 
-    /// The settings of a file that have a value.
+    /// Returns the settings in a file that have a value.
     /// - Parameters:
-    ///   - names: those that it may have, since a misspelt one would be a default in disguise; nil for any.
-    ///   - lists: those of `names` that may have several values.
+    ///   - names: the allowed names, or nil to allow any. A misspelled name would otherwise silently leave the default.
+    ///   - lists: the names that may have several values.
     static func read(
         _ file: String, names: Set<String>?, lists: Set<String> = []
     ) throws(CommandFailure) -> [String: ConfigContent] {
@@ -43,7 +44,7 @@ enum YAMLSettings {
         return settings
     }
 
-    /// The settings by name, nil for one that is named without a value; a text without any gives none. Throws what is wrong, and where.
+    /// Returns the settings by name. A setting without a value maps to nil, and an empty file has no settings.
     private static func parsed(_ bytes: [UInt8]) throws(Failure) -> [String: ConfigContent?] {
         guard !bytes.isEmpty else { return [:] }
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
@@ -66,7 +67,7 @@ enum YAMLSettings {
                 return settings
             }
         }
-        // What was copied from a web page looks right, and libyaml stumbles somewhere behind it.
+        // Text copied from a web page may contain invisible no-break spaces, for which libyaml blames a later position.
         if case .failure = result, let index = lines.firstIndex(where: Self.hasNoBreakSpace) {
             throw Failure(line: index + 1, reason: "found a no-break space (U+00A0); replace it with a normal space")
         }
@@ -77,14 +78,15 @@ enum YAMLSettings {
         String(decoding: line.prefix { $0 != UInt8(ascii: "#") }, as: UTF8.self).contains("\u{A0}")
     }
 
-    /// What `body` makes of the next document; one without a root stands for the end.
+    /// Loads the next document and returns the result of `body`. A document without a root node marks the end of the
+    /// input.
     private static func document<Made>(
         _ parser: inout yaml_parser_t, _ body: (inout yaml_document_t) throws(Failure) -> Made
     ) throws(Failure) -> Made {
         var document = yaml_document_t()
         guard yaml_parser_load(&parser, &document) == 1 else {
             let reason = parser.problem.map { String(cString: $0) } ?? "syntax error"
-            // Where bytes are no text there are no lines either.
+            // An encoding error has no line number.
             let line = parser.error == YAML_READER_ERROR ? nil : Int(parser.problem_mark.line) + 1
             throw Failure(line: line, reason: reason)
         }
@@ -131,7 +133,7 @@ enum YAMLSettings {
         return .stringArray(texts)
     }
 
-    /// Whether a node is YAML's word for no value: nothing, `~` or `null`, without quotes (YAML 1.2, 10.3.2).
+    /// Whether a node is a YAML null: empty, `~` or `null`, without quotes (YAML 1.2, 10.3.2).
     private static func isNull(_ node: UnsafePointer<yaml_node_t>) -> Bool {
         guard let text = Self.scalar(node), node.pointee.data.scalar.style == YAML_PLAIN_SCALAR_STYLE else {
             return false
@@ -148,7 +150,7 @@ enum YAMLSettings {
 }
 
 extension ConfigContent {
-    /// The one value of a setting in a file, or those of its list.
+    /// The values of a setting: one for a scalar, or the elements of a list.
     var texts: [String] {
         switch self {
         case .string(let text): [text]

@@ -18,7 +18,7 @@ enum TableExport {
         var (writer, count) = (TableWriter(style), 0)
         func encode(to write: (ByteBuffer) throws -> Void) async throws {
             let cluster = try await RedisDatabases(client)
-            // A listing may name a key twice while the ring changes.
+            // A listing may return a key twice during a ring change.
             var seen = Set<UInt128>()
             try await cluster.list(bucket: bucket) { page in
                 let names = try page.filter { seen.insert(SourceKey(0, $0).digest).inserted }.map {
@@ -76,12 +76,12 @@ enum TableExport {
     }
 }
 
-/// What the cluster holds under a key, as rows.
+/// The stored value of a key, converted to rows.
 struct StoredRows {
     var rows: [TableRow] = []
     let context: VersionVector
 
-    /// Nil if the response is not a sound record.
+    /// Returns nil if the response is neither a valid record nor "not found".
     init?(_ response: ClientResponse, key: ByteBuffer, at now: UInt64) {
         if case .notFound(let context) = response {
             self.context = context

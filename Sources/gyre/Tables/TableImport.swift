@@ -9,9 +9,11 @@ import GyreReports
 import GyreTables
 import NIOCore
 
-/// Loads JSON Lines or CSV into a bucket. The file is read twice: nothing is written unless all of it is right.
+/// Loads JSON Lines or CSV into a bucket. The file is read twice, so that nothing is written unless the whole file is
+/// valid.
 struct TableImport {
-    /// Where siblings are kept, a put has a TTL and no moment. So expiries count as equal within so many milliseconds.
+    /// The tolerance, in milliseconds, for comparing expiry times in a bucket that keeps siblings. A put to such a
+    /// bucket carries a relative TTL instead of an absolute time.
     private static let expiryMargin: UInt64 = 5_000
 
     /// What the import does with one key.
@@ -19,7 +21,7 @@ struct TableImport {
         let outcome: ImportTally.Outcome
         /// The rows to write, in order.
         var rows: [TableRow] = []
-        /// What they replace.
+        /// The causal context that the rows replace.
         var context = VersionVector()
         var wasAbsent = false
     }
@@ -95,7 +97,7 @@ struct TableImport {
         if tally[.conflict] > 0 { throw ExitCode.different }
     }
 
-    /// Hands over the rows of all keys in batches, and returns the reader's notes.
+    /// Passes the rows of all keys to `body` in batches, and returns the reader's notes.
     private func read(
         _ file: RDBFile, _ style: TableStyle, ifWrong: String, _ body: ([[TableRow]]) async throws -> Void
     )
@@ -128,7 +130,7 @@ struct TableImport {
     >] {
         var plans = try await self.plans(for: keys, names)
         guard !self.command.dryRun else { return plans }
-        // The siblings of one key are written in turn, so that the latest stays the latest.
+        // The siblings of a key are written one after another, to preserve which of them is the latest.
         for round in 0..<(keys.map(\.count).max() ?? 0) {
             var places: [Int] = []
             var puts: [ClientRequest] = []
@@ -160,7 +162,7 @@ struct TableImport {
         } catch let error as GyreError where error.concernsOneKey {
             guard keys.count > 1 else { return [.failure(error)] }
         }
-        // The error does not say which read has failed.
+        // The error does not identify the failed read, so read the remaining keys one by one.
         for place in plans.count..<keys.count { plans += try await self.plans(for: [keys[place]], [names[place]]) }
         return plans
     }
@@ -180,11 +182,11 @@ struct TableImport {
         let missing = wanted.filter { row in
             others.firstIndex { self.isEqual(row, $0, at: now) }.map { others.remove(at: $0) } == nil
         }
-        // A put that was sent again may be stored twice.
+        // A retried put may have been stored twice.
         others.removeAll { other in wanted.contains { self.isEqual($0, other, at: now) } }
         guard !missing.isEmpty || !others.isEmpty else { return .success(Plan(outcome: .equal)) }
         guard others.isEmpty || self.command.overwrite else { return .success(Plan(outcome: .conflict)) }
-        // An import that was stopped may have left some of the siblings.
+        // An interrupted import may have written only some of the siblings.
         if others.isEmpty, !stored.rows.isEmpty { return .success(Plan(outcome: .written, rows: missing)) }
         let wasAbsent = if case .notFound = response { true } else { false }
         return .success(Plan(outcome: .written, rows: wanted, context: stored.context, wasAbsent: wasAbsent))
@@ -193,7 +195,7 @@ struct TableImport {
     private func isEqual(_ row: TableRow, _ stored: TableRow, at now: UInt64) -> Bool {
         guard row.hasValue(of: stored, at: now) else { return false }
         guard let expiry = stored.expiry else { return row.expiry == nil && row.ttl == nil }
-        // A TTL that has run since an earlier import begins again only with --overwrite.
+        // A TTL that started in an earlier import is restarted only with --overwrite.
         guard let wanted = row.expiry else {
             return !self.command.overwrite && (row.ttl != nil || self.bucket.timeToLive != nil)
         }

@@ -34,13 +34,14 @@ struct TableOptions: ParsableArguments {
         }
     }
 
-    /// Nil for a file of another kind.
+    /// Returns the format from `--format` or the file extension, or nil if it is neither JSON Lines nor CSV.
     func format(for path: String) -> TableFormat? {
         self.named
             ?? path.split(separator: ".").dropFirst().last.flatMap { TableFormat(fileExtension: $0.lowercased()) }
     }
 
-    /// The same with all flags; refuses those that would have no effect.
+    /// Returns the format combined with the other flags, or nil for another kind of file. Throws for a flag that would
+    /// have no effect.
     func style(for path: String, keyColumn: String? = nil) throws -> TableStyle? {
         let format = self.format(for: path)
         guard format == .csv || self.delimiter == nil && !self.plain else {

@@ -2,18 +2,19 @@ import ArgumentParser
 import Glibc
 import GyreClient
 
-/// What somebody has saved for commands: where the cluster is, whom to trust, and who to be. Pure value.
+/// The client configuration file, which has the node addresses, the trusted CAs and the credentials for commands.
 struct ClientFile {
     private static let names: Set<String> = ["nodes", "user", "secret-file", "tls-ca", "tls-cert", "tls-key"]
 
-    /// Where it was found; nil when there is none.
+    /// The path of the file, or nil if there is no file.
     private(set) var path: String?
     private(set) var nodes: [String] = []
     private(set) var user: String?
     private(set) var secretFile: String?
     private(set) var tls = TLSOptions()
 
-    /// The file that GYRE_CLIENT_CONFIG names, which must be there; else the one in the user's home, which need not.
+    /// Reads the file that GYRE_CLIENT_CONFIG names, which must exist. Otherwise reads the optional file in the user's
+    /// configuration directory.
     static func find() throws(CommandFailure) -> ClientFile {
         if let path = EnvironmentNames.path("CLIENT_CONFIG") { return try self.read(path) }
         let folder = EnvironmentNames.value(ofWhole: "XDG_CONFIG_HOME") ?? self.home.map { $0 + "/.config" }
@@ -26,7 +27,7 @@ struct ClientFile {
     private static func read(_ path: String) throws(CommandFailure) -> ClientFile {
         let settings = try YAMLSettings.read(path, names: self.names, lists: ["nodes"]).mapValues(\.texts)
         func text(_ name: String) -> String? { settings[name]?.first { !$0.isEmpty } }
-        // Commands are typed in any folder.
+        // Paths are relative to the file, because commands can run in any directory.
         func placed(_ name: String) -> String {
             if name.hasPrefix("~/"), let home = self.home { return home + name.dropFirst() }
             guard !name.hasPrefix("/"), let slash = path.lastIndex(of: "/") else { return name }
@@ -40,7 +41,7 @@ struct ClientFile {
                 certificate: text("tls-cert").map(placed), key: text("tls-key").map(placed)))
     }
 
-    /// Without what says who to be, for a command that names somebody else.
+    /// The settings without the credentials, for a command that names a different user.
     var anonymous: ClientFile {
         ClientFile(path: self.path, nodes: self.nodes, tls: TLSOptions(authorities: self.tls.authorities))
     }

@@ -2,9 +2,10 @@ import Glibc
 import GyreClient
 import GyreMembership
 
-/// Whom a command asks, and as who (docs/operating/configuration.md#connect-with-the-gyre-command). Pure value.
+/// The nodes that a command connects to, and its credentials
+/// (docs/operating/configuration.md#connect-with-the-gyre-command).
 struct ClientTarget {
-    /// How the node of this machine may be asked when no node is named.
+    /// How a command may connect to the local node if no node is named.
     enum LocalWay {
         case overSocket, overNetwork, never
     }
@@ -13,14 +14,14 @@ struct ClientTarget {
     var nodes: [String]
     var tls: TLSOptions?
     var login: ClientLogin?
-    /// What to try when no node answers, where a file has said which.
+    /// The hint to show if no node responds and the addresses came from a file.
     var hintIfUnreachable: String?
-    /// What to try instead when the error already names its cause, such as a wrong port or missing TLS.
+    /// The hint to show instead if the error already names its cause, such as a wrong port or missing TLS.
     var hintIfRejected: String?
-    /// What to try when the command is refused, where there is more to say than the client knows.
+    /// The hint to show if access is denied. It is set only when it is more specific than the client library's.
     var hintIfDenied: String?
 
-    /// `error` with what is known here.
+    /// Returns `error` with the matching hint attached.
     func explained(_ error: any Error) -> any Error {
         guard var error = error as? GyreError else { return error }
         var hint = error.isDenied ? self.hintIfDenied : nil
@@ -33,7 +34,8 @@ struct ClientTarget {
 }
 
 extension ClusterOptions {
-    /// Flags win over the environment, that over the client's file, and that over the node of this machine. May ask for a secret.
+    /// Resolves the target from, in order of precedence, the flags, the environment, the client configuration file and
+    /// the local node. May prompt for a secret.
     func target(_ way: ClientTarget.LocalWay = .overSocket) throws -> ClientTarget {
         var target = ClientTarget(nodes: self.nodes.words)
         if target.nodes.isEmpty {
@@ -41,7 +43,7 @@ extension ClusterOptions {
             target.nodes = [EnvironmentNames.value("NODES") ?? ""].words
         }
         target.nodes = target.nodes.map(HomePath.expanded)
-        // Over a node's own socket nobody is asked who it is, and no file may keep its owner out.
+        // The admin socket needs no authentication, and a broken client file must not lock its owner out.
         if target.hasSocketsOnly { return target }
         var file = try ClientFile.find()
         let named = self.login.namedUser
@@ -54,7 +56,7 @@ extension ClusterOptions {
             target.hintIfRejected = "check the settings in \(path)"
         }
         if target.nodes.isEmpty, way != .never {
-            // Whoever says who it is gets the rights of that user, and not all.
+            // A command that names a user gets that user's permissions, not the admin socket's full access.
             let isNobody = user == nil && !self.tls.namesCertificate && saved.certificate == nil
             let authorities = try target.findLocalNode(maySocket: isNobody && way == .overSocket)
             saved.authorities = saved.authorities ?? authorities
@@ -75,14 +77,15 @@ extension ClusterOptions {
 extension ClientTarget {
     fileprivate var hasSocketsOnly: Bool { !self.nodes.isEmpty && self.nodes.allSatisfy { $0.contains("/") } }
 
-    /// Names the node of this machine, if there is one and nothing else listens at the default address. Returns the authorities to trust then.
+    /// Targets the local node, if there is one and no other process listens at the default address. Returns the CA file
+    /// to trust for that node.
     fileprivate mutating func findLocalNode(maySocket: Bool) throws(CommandFailure) -> String? {
         let found: LocalNode?
         do { found = try LocalNode.find() } catch {
             guard LocalNode.isStandardTaken else { throw error }
             return nil
         }
-        // A cluster that somebody has started to try things must never be mistaken for the one that the machine serves.
+        // An experimental cluster at the default address must never be mistaken for the machine's configured node.
         guard let node = found, node.isAtStandard || !LocalNode.isStandardTaken else { return nil }
         let answer = node.knock()
         self.hintIfUnreachable = "check that the node configured by \(node.origin) is running, or use --node HOST:PORT"
@@ -95,7 +98,7 @@ extension ClientTarget {
             self.hintIfRejected = "run the command with sudo"
             self.hintIfUnreachable = "run the command with sudo; otherwise \(self.hintIfUnreachable ?? "")"
         }
-        // What listens at the default address is known to be this node only while its socket answers.
+        // The listener at the default address is known to be this node only if the node's admin socket responds.
         guard let address = node.address, !node.isAtStandard || answer == 0 else { return nil }
         self.nodes = [address.description]
         return node.authorities

@@ -4,32 +4,32 @@ import GyreMembership
 import NIOCore
 import NIOPosix
 
-/// The node of this machine, as its settings describe it. Pure value, but for the functions that say that they connect.
+/// The node on this machine, as its settings describe it.
 struct LocalNode {
-    /// Where the packages keep a node's settings.
+    /// The configuration file that the packages install.
     private static let packaged = "/etc/gyre/gyre.yaml"
 
-    /// Where its settings are, for a person.
+    /// The source of the settings, for messages.
     let origin: String
-    /// The path of its `admin.sock`.
+    /// The path of the node's `admin.sock`.
     let socket: String
-    /// Where clients reach it over the network; nil when it takes any free port.
+    /// The node's network address, or nil if it listens on any free port.
     let address: PeerAddress?
-    /// Whether it listens where commands look by default.
+    /// Whether the node listens at the default address of client commands.
     let isAtStandard: Bool
-    /// The file of its authorities; nil when it does not encrypt.
+    /// The node's CA file, or nil if TLS is off.
     let authorities: String?
 
-    /// The node of GYRE_CONFIG; else that of GYRE_DATA and the other variables, as in a container; else that of the packages. Nil when there
-    /// is none, or this user may not read about it.
+    /// Finds the node's settings in GYRE_CONFIG, in GYRE_DATA and the other variables (as in a container), or in the
+    /// packaged file, in that order. Returns nil if there is no node, or if this user cannot read its settings.
     static func find() throws(CommandFailure) -> LocalNode? {
         var path = EnvironmentNames.path("CONFIG")
         let hasVariables = path != nil || EnvironmentNames.value("DATA") != nil
         if !hasVariables, access(self.packaged, R_OK) == 0 { path = self.packaged }
         var file: [String: [String]] = [:]
-        // Its other settings may be those of another version, or half written.
+        // Names are not checked, because the file may be from another version or partly edited.
         if let path { file = try YAMLSettings.read(path, names: nil).mapValues(\.texts) }
-        // A service does not see the variables of whoever types a command.
+        // The packaged service does not see the environment of the user who runs the command.
         return LocalNode(origin: path ?? "GYRE_DATA") { name in
             (hasVariables ? EnvironmentNames.value(EnvironmentNames.spelt(name)) : nil) ?? file[name]?.first
         }
@@ -52,10 +52,10 @@ struct LocalNode {
             setting("tls").flatMap(SwitchText.value) == false ? nil : setting("tls-ca").map(HomePath.expanded)
     }
 
-    /// Connects to its socket, and returns 0 or the `errno` of that.
+    /// Connects to the node's admin socket. Returns 0 on success, or the `errno` of the failure.
     func knock() -> Int32 { Self.knock(try? SocketAddress(unixDomainSocketPath: self.socket)) }
 
-    /// Connects to where commands look by default, and says whether anything listens there.
+    /// Whether any process accepts connections at the default address.
     static var isStandardTaken: Bool {
         self.knock(try? SocketAddress(ipAddress: PeerAddress.standard.host, port: Int(PeerAddress.standard.port))) == 0
     }
@@ -64,7 +64,7 @@ struct LocalNode {
         guard let address else { return ENAMETOOLONG }
         let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).connectTimeout(.seconds(1))
         do { try bootstrap.connect(to: address).wait().close(promise: nil) } catch {
-            // On this machine a refusal comes at once. Only a listener that has too many waiting keeps silent, or says to try again.
+            // A local refusal is immediate. A timeout or EAGAIN means that a listener exists but its backlog is full.
             guard let code = (error as? IOError)?.errnoCode, code != EAGAIN else { return 0 }
             return code
         }

@@ -44,7 +44,7 @@ struct ExportCommand: AsyncParsableCommand {
         try await self.cluster.withClient { try await TableExport.run(self, style, $0) }
     }
 
-    /// Gives what `fill` has written its name, once it is complete. In a dry run `fill` gets nil.
+    /// Lets `fill` write a temporary file, and renames the file once it is complete. In a dry run, `fill` receives nil.
     func writeFile<Result>(_ fill: (RDBFile?) async throws -> Result) async throws -> Result {
         let path = self.file
         let type = (try? FileManager.default.attributesOfItem(atPath: path))?[.type] as? FileAttributeType

@@ -2,12 +2,13 @@ import GyreBackup
 import GyreReports
 import Synchronization
 
-/// The status line of an import that follows a server. It withdraws "in sync" as soon as that is no longer proven. Safe from any thread.
+/// The status line of an import that follows a server. It stops showing "in sync" as soon as that is no longer proven.
+/// Thread-safe.
 final class FollowDisplay: Sendable {
-    /// What the import knows about the source and its copy.
+    /// The state of the copy relative to the source.
     enum Finding: Equatable {
         case inSync
-        /// No difference is known, but the proof is not recent.
+        /// No difference is known, but no recent round has proven that the copy is in sync.
         case unconfirmed
         /// Changes are being copied.
         case behind
@@ -26,9 +27,10 @@ final class FollowDisplay: Sendable {
         var showsInSync = false
     }
 
-    /// How long "in sync" stays at least, unless a difference is found, so that a person can read it.
+    /// The minimum time for which "in sync" is shown, so that the user can read it. A difference replaces it
+    /// immediately.
     private static let displayTimeMin = Duration.seconds(1)
-    /// How long it stays at most while a round is in progress.
+    /// The maximum time for which "in sync" is shown while a round is in progress.
     private static let staleTime = Duration.seconds(2)
 
     private let meter: WorkMeter
@@ -55,7 +57,8 @@ final class FollowDisplay: Sendable {
         }
     }
 
-    /// Keeps the line true while a round takes long or the server does not answer, until its task is cancelled.
+    /// Keeps the line up to date while a round is slow or the server does not respond. Runs until its task is
+    /// cancelled.
     func keepFresh() async {
         // The sleep fails only when the task is cancelled.
         while (try? await Task.sleep(for: .milliseconds(250))) != nil {

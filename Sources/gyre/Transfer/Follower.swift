@@ -1,15 +1,16 @@
 import GyreRedis
 import Synchronization
 
-/// Copies what changes in a server, round by round, until a signal comes; then copies and compares all keys once more. One owner.
+/// Copies the changes of a Redis server in rounds until a signal arrives, and then copies and compares all keys once
+/// more. Not thread-safe.
 ///
-/// A round asks for the server's status, and then copies every key that had changed by that moment. So a round proves that the cluster is in
-/// sync if the status was current, the round found nothing to write, and no key is outstanding. Without a replication stream, each round
-/// goes through all keys.
+/// A round reads the server's status, and then copies every key that had changed by that moment. A round proves that
+/// the cluster is in sync if the status was current, the round found nothing to write, and no key is outstanding.
+/// Without a replication stream, each round scans all keys.
 final class Follower {
     /// The longest time that a round may take for its result to count as current.
     private static let freshTime = Duration.seconds(1)
-    /// How often outstanding keys are tried again although they have not changed.
+    /// How often outstanding keys are retried even if they have not changed.
     private static let retryInterval = Duration.seconds(5)
     private static let warningsMax = 1_000
 
@@ -25,7 +26,7 @@ final class Follower {
     /// How many keys were written or deleted in all rounds.
     private(set) var copiedCount = 0
 
-    /// `copiedUpTo` is when the first copy was begun.
+    /// `copiedUpTo` is the time at which the initial copy began.
     init(
         _ server: SourceServer, replica: Replica?, copier: KeyCopier, meter: WorkMeter,
         copiedUpTo: ContinuousClock.Instant
@@ -38,7 +39,7 @@ final class Follower {
         self.display = FollowDisplay(meter, copiedUpTo: copiedUpTo)
     }
 
-    /// Returns after a signal. From then on, the server may be unavailable for `timeout` only.
+    /// Runs rounds until a signal arrives. After the signal, an outage of the server may last at most `timeout`.
     func follow(timeout: Duration, doubts: () -> [String]) async throws {
         let stop = StopRequest()
         let signals = await StopSignals { _ in stop.isMade.store(true, ordering: .relaxed) }
@@ -46,7 +47,7 @@ final class Follower {
         let refresher = Task { await display.keepFresh() }
         let onWait = self.server.onWait
         self.server.onWait = { display.show(.blocked("waiting: \($0)")) }
-        // The closure also keeps the signals caught, so that a second one ends the final comparison.
+        // The closure also keeps the signal handlers alive, so that a second signal ends the final comparison.
         self.server.timeout = { withExtendedLifetime(signals) { stop.isMade.load(ordering: .relaxed) ? timeout : nil } }
         defer {
             refresher.cancel()
@@ -63,7 +64,7 @@ final class Follower {
         while !stop.isMade.load(ordering: .relaxed) {
             try await self.round()
             self.warnOnce(doubts())
-            // Changes of one key add up meanwhile, and the server has time for its clients.
+            // The pause coalesces changes to the same key, and gives the server time for its clients.
             try await Task.sleep(for: .milliseconds(self.replica == nil ? 1_000 : 100))
         }
     }
@@ -78,7 +79,7 @@ final class Follower {
         if let round = try await self.replica?.take(upTo: after.offset) {
             hasChanged = round.offset < after.offset || round.keys != []
         }
-        // A key that was written after the pass had read it shows only in another pass.
+        // Only another pass can detect a key that was written after this pass had read it.
         return hasChanged || tally[.written, .deleted] > 0 ? try await pass(false) : tally
     }
 
@@ -87,7 +88,7 @@ final class Follower {
         let status = try await self.server.status()
         let began = ContinuousClock.now
         self.status = status
-        // A server without replicas may stop counting its offset.
+        // A server without replicas may stop advancing its replication offset.
         let isAttached = self.replica?.isAttached ?? true
         let changes = try await self.replica?.take(upTo: status.offset)
         let tally = try await self.copy(changes?.keys)

@@ -1,7 +1,8 @@
 import CZlib
 import NIOCore
 
-/// Decompresses a gzip file piece by piece. The file may have several members, as `cat a.gz b.gz` makes it. One owner.
+/// Decompresses a gzip file incrementally. The file may have several members, as the output of `cat a.gz b.gz` does.
+/// Not thread-safe.
 final class GzipReader {
     /// The first bytes of every gzip member.
     static let magic: [UInt8] = [0x1F, 0x8B]
@@ -15,10 +16,10 @@ final class GzipReader {
     /// On the heap, because zlib keeps the address of its stream.
     private let stream: UnsafeMutablePointer<z_stream>
     private var input = ByteBuffer()
-    /// The file may end only here.
+    /// The end of the file is valid only between members.
     private var isBetweenMembers = false
 
-    /// `readCompressed` returns the next piece of the file, and an empty one at its end.
+    /// `readCompressed` returns the next chunk of the file, or an empty buffer at the end.
     init(name: String, readCompressed: @escaping () throws -> ByteBuffer) throws {
         self.name = name
         self.readCompressed = readCompressed

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// Brings keys from a file or from a Redis server into a cluster.
+/// Imports keys from a file or a Redis server into a cluster.
 struct ImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
@@ -35,7 +35,7 @@ struct ImportCommand: AsyncParsableCommand {
     var keyColumn: String?
 
     var isServer: Bool { self.source.contains("://") }
-    /// The name that tells the format of a file. Its content tells whether it is compressed.
+    /// The file name without `.gz`, which determines the format. Compression is detected from the contents.
     var uncompressedName: String {
         self.source.lowercased().hasSuffix(".gz") ? String(self.source.dropLast(".gz".count)) : self.source
     }

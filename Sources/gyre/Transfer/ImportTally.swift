@@ -2,9 +2,10 @@ import GyreRedis
 import GyreReports
 import NIOCore
 
-/// What became of the keys of one pass of an import. Pure value.
+/// The outcomes of the keys in one pass of an import.
 struct ImportTally {
-    /// Under their names in JSON. In a pass that only compares, the first two say what a writing one would do.
+    /// The raw values are the names in JSON output. In a pass that only compares, `written` and `deleted` are what a
+    /// writing pass would do.
     enum Outcome: String, CaseIterable {
         case written, deleted, equal, expired, different, conflict, unsupported, failed
         case changedHere = "changed_in_gyre"
@@ -22,14 +23,14 @@ struct ImportTally {
 
     private typealias Example = (key: SourceKey, reason: String?)
 
-    /// Those that a person has to look at.
+    /// The outcomes that need the user's attention.
     private static let listed: [Outcome] = [.different, .conflict, .unsupported, .failed, .changedHere, .onlyHere]
-    /// How many keys of each outcome are named in JSON, and in text.
+    /// The maximum number of keys listed per outcome, in JSON and in text.
     private static let (examplesMax, linesMax) = (1_000, 20)
 
     private var all: [Outcome: (count: Int, examples: [Example])] = [:]
     private(set) var total = 0
-    /// False for the keys of one bucket.
+    /// Whether the keys belong to Redis databases. False for an import into one bucket.
     var hasDatabases = true
 
     subscript(outcomes: Outcome...) -> Int { outcomes.reduce(0) { $0 + (self.all[$1]?.count ?? 0) } }
@@ -38,12 +39,12 @@ struct ImportTally {
         self.total += 1
         self.all[outcome, default: (0, [])].count += 1
         guard outcome != .equal, self.all[outcome]?.count ?? 0 <= Self.examplesMax else { return }
-        // A slice would keep all that was read with it.
+        // Copy the key, because a slice would retain the whole buffer that it was read from.
         let copy = ByteBuffer(bytes: key.key.readableBytesView.prefix(8_192))
         self.all[outcome]?.examples.append((SourceKey(key.database, copy), reason))
     }
 
-    /// With what would be written or deleted as differences.
+    /// The tally with the `written` and `deleted` keys counted as `different`.
     var asComparison: ImportTally {
         var tally = self
         for outcome in [Outcome.written, .deleted] {

@@ -5,7 +5,8 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// Brings keys of a source and of the cluster together, and remembers what it has copied: the proof that it may replace a key later. One owner.
+/// Compares the keys of a source with the cluster, and copies those that differ. It remembers what it has copied,
+/// because that proves that it may replace a key later. Not thread-safe.
 final class KeyCopier {
     private struct Note {
         var copied: Fingerprint?
@@ -30,7 +31,7 @@ final class KeyCopier {
         let wanted: Fingerprint?
         let version: KeyVersion
         let wasAbsent: Bool
-        /// Whether the user allows it to replace what clients have written.
+        /// Whether the user allows this write to replace what clients have written.
         let overwrites: Bool
     }
 
@@ -38,7 +39,7 @@ final class KeyCopier {
         let reason: String
         let isDenied: Bool
 
-        /// Nil for an error that would stop other keys as well.
+        /// Returns nil for an error that would affect other keys as well.
         init?(_ error: any Error) {
             switch error {
             case let error as GyreError where error.concernsOneKey:
@@ -52,13 +53,14 @@ final class KeyCopier {
         }
     }
 
-    /// Batches that are under way while the next is read.
+    /// The maximum number of batches in flight while the next batch is read.
     private static let batchesMax = 4
 
     var rule = ImportRule()
-    /// Databases that had no keys. What is put there supersedes nothing and loses to a client's write, so the next pass need not read first.
+    /// The databases that had no keys in the cluster. The next pass writes to them without reading first, because such
+    /// a write supersedes nothing and loses to a client's write.
     var empty = Set<Int>()
-    /// Those in which the source has had keys, or the one that was named.
+    /// The databases in which the source has had keys, or the database that the user named.
     private(set) var databases = Set<Int>()
     private(set) var outstanding = OutstandingKeys()
     /// Whether the cluster has refused a key for lack of a permission.
@@ -91,7 +93,7 @@ final class KeyCopier {
                 try await self.cluster.list(database) { keys in
                     let unseen = keys.filter { self.notes[$0.digest]?.pass != self.passes }
                     if let server = source as? SourceServer {
-                        // A scan misses keys that come while it runs.
+                        // SCAN can miss keys that are created while it runs.
                         try await server.read(unseen, take)
                     } else {
                         try await take(unseen.map { SourceEntry($0) { nil } })
@@ -105,7 +107,7 @@ final class KeyCopier {
         }
     }
 
-    /// Goes through the keys that `feed` hands over, each once.
+    /// Processes each key that `feed` supplies, ignoring duplicates.
     func pass(
         writes: Bool, progress: @escaping (ImportTally) -> Void,
         feed: (@escaping ([SourceEntry]) async throws -> Void) async throws -> Void
@@ -138,7 +140,7 @@ final class KeyCopier {
         self.notes[item.key.digest] = isGone ? nil : Note(copied: item.copied, pass: self.passes)
         if item.failure?.isDenied == true { self.wasDenied = true }
         var failure = item.failure?.reason
-        // A comparison names the cause of a difference that an earlier write has left.
+        // If an earlier write of the key failed, report that failure as the cause of the difference.
         if !writes, item.outcome == .written || item.outcome == .deleted,
             case .failed(let reason) = self.outstanding[item.key]
         {
@@ -168,7 +170,7 @@ final class KeyCopier {
             guard note?.pass != self.passes else { continue }
             switch entry.value {
             case .failure(.unsupported(let reason)):
-                // An earlier copy is now outdated, which skipping does not excuse.
+                // If the key was copied before, that copy is now outdated, even with --skip-unsupported.
                 let wasCopied = note?.copied != nil
                 tally.add(key, wasCopied ? .different : .unsupported, reason: reason.description)
                 self.outstanding[key] = wasCopied || !self.skipsUnsupported ? .unsupported : nil
@@ -249,7 +251,8 @@ final class KeyCopier {
                 items[place].copied = change.wanted
                 continue
             }
-            // A deleted or expired key has left a record, and siblings have a lower limit than one collection. A write that has read replaces it.
+            // A blind write next to a deleted or expired record has the lower size limit of siblings, so read and
+            // retry.
             let code = (error as? GyreError)?.code
             if isBlind && code == .tooLarge || code == .exists && attempt < LoadMode.attemptsMax {
                 items[place] = try await Self.settle(
@@ -262,7 +265,7 @@ final class KeyCopier {
         return items
     }
 
-    /// Returns the errors of single keys, by their places in the batch.
+    /// Writes the changes, and returns the errors of individual keys by their index in the batch.
     private static func write(_ changes: [Change], of batch: [Item], to cluster: RedisDatabases) async throws
         -> [Int: any Error]
     {
@@ -293,7 +296,7 @@ final class KeyCopier {
 }
 
 extension SourceKey {
-    /// Stands for the key where millions are remembered.
+    /// A 128-bit hash that represents the key in tables with millions of entries.
     var digest: UInt128 {
         UInt128(StableHash.xxh3(self.key, seed: UInt64(self.database))) << 64
             | UInt128(UInt(bitPattern: self.hashValue))

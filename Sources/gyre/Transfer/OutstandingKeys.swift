@@ -1,14 +1,15 @@
 import GyreRedis
 import NIOCore
 
-/// The keys whose present state in the source has not reached the cluster, each until a later attempt succeeds. Pure value.
+/// The keys whose current state in the source has not reached the cluster. A key stays in the set until a later attempt
+/// succeeds.
 struct OutstandingKeys {
     enum Cause: Equatable {
-        /// Gyre cannot hold the value, which only another write to the source can change.
+        /// Gyre cannot store the value. Only another write to the source can resolve this.
         case unsupported
         /// Reading or writing the key has failed, for this reason.
         case failed(String)
-        /// The cluster has another value, and the key was never copied.
+        /// The cluster has a different value, and the key was never copied.
         case conflict
         /// The key was copied, and then both a client of the cluster and the source changed it. The client's write stays.
         case superseded
@@ -20,10 +21,10 @@ struct OutstandingKeys {
     var isEmpty: Bool { self.causes.isEmpty }
     var keys: [SourceKey] { Array(self.causes.keys) }
 
-    /// Whether a write to the source has neither arrived nor been superseded by a client of the cluster.
+    /// Whether some write to the source has neither been copied nor been superseded by a client of the cluster.
     var withholdsAcknowledgement: Bool { self.causes.count > self.supersededCount }
 
-    /// For the status line; nil if there are none.
+    /// The text for the status line, or nil if no key is outstanding.
     var summary: String? {
         guard let example = self.causes.keys.first else { return nil }
         guard self.causes.count > 1 else { return "1 key has not been copied: \(example.text)" }
@@ -36,7 +37,7 @@ struct OutstandingKeys {
         set {
             if self.causes.removeValue(forKey: key) == .superseded { self.supersededCount -= 1 }
             guard let cause = newValue else { return }
-            // A slice would keep all that was read with it.
+            // Copy the key, because a slice would retain the whole buffer that it was read from.
             self.causes[SourceKey(key.database, ByteBuffer(bytes: key.key.readableBytesView))] = cause
             if cause == .superseded { self.supersededCount += 1 }
         }

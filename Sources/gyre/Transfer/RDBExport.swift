@@ -95,7 +95,7 @@ struct RDBExport {
         try write(encoder.header)
         for code in try await Self.libraries(of: cluster, version: newest, meter) { encoder.add(library: code) }
         for database in 0..<Database.count where options.databases.isEmpty || options.databases.contains(database) {
-            // Redis refuses a file with a key twice, and one that names a database which it does not have.
+            // Redis rejects a file that contains a key twice, or that selects a database the server does not have.
             var (seen, isSelected) = (Set<UInt128>(), false)
             try await cluster.list(database) { page in
                 let keys = page.filter { seen.insert($0.digest).inserted }

@@ -5,17 +5,18 @@ import NIOCore
 
 /// Where the keys of an import come from.
 protocol KeySource {
-    /// Hands over all keys, in batches of bounded size, and returns the function libraries. A key may come twice.
+    /// Passes all keys to `body` in batches of bounded size, and returns the function libraries. A key may appear
+    /// twice.
     @discardableResult
     func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer]
 }
 
-/// What one batch of an import has at most, but for its last value.
+/// The maximum size of one batch of an import. The last value of a batch may exceed the byte limit.
 enum BatchLimit {
     static let (keys, bytes) = (512, 4 << 20)
 }
 
-/// An open RDB file, which stays the same when a server saves a new one under its name. One owner.
+/// An open RDB file. Its contents stay the same even if a server saves a new file under the same name. Not thread-safe.
 final class RDBFile: KeySource {
     private static let pieceBytes = 256 << 10
     private static let libraryBytesMax = 64 << 20
@@ -26,7 +27,7 @@ final class RDBFile: KeySource {
     private var pace: SyncPace?
     /// How many bytes were written.
     private(set) var length = 0
-    /// Off where changes are followed, which come by `DUMP`.
+    /// False when the import follows changes, because changed keys are read with `DUMP`.
     var takesLongLists = true
     /// The databases whose collections may be large.
     var largeDatabases: Set<Int> = []
@@ -50,7 +51,8 @@ final class RDBFile: KeySource {
         InputError("cannot \(verb) \(name): \(String(cString: strerror(errno)))")
     }
 
-    /// An import reads several times, so a pipe is copied first.
+    /// Opens a file for an import. A pipe is first copied to a temporary file, because an import reads its input
+    /// several times.
     static func open(_ path: String) throws -> RDBFile {
         let file = try RDBFile(path == "-" ? dup(STDIN_FILENO) : Glibc.open(path, O_RDONLY | O_CLOEXEC), name: path)
         guard lseek(file.descriptor, 0, SEEK_CUR) < 0 else { return file }
@@ -59,9 +61,9 @@ final class RDBFile: KeySource {
         return copy
     }
 
-    /// One without a path, which is gone when the process ends.
+    /// Creates an unlinked temporary file, which disappears when the process ends.
     static func temporary(for what: String) throws -> RDBFile {
-        // /tmp is often memory.
+        // /tmp is often backed by memory.
         let folder = EnvironmentNames.value(ofWhole: "TMPDIR") ?? "/var/tmp"
         let path = "\(folder)/gyre.\(UInt32.random(in: 0 ... .max)).part"
         let name = "the temporary copy of \(what) in \(folder) (TMPDIR)"
@@ -70,7 +72,8 @@ final class RDBFile: KeySource {
         return file
     }
 
-    /// Empty at the end.
+    /// Reads the chunk at `offset`, or at the current position if `offset` is nil. The result is empty at the end of
+    /// the file.
     func piece(at offset: Int?) throws -> ByteBuffer {
         var piece = ByteBuffer()
         try piece.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.pieceBytes) { room in
@@ -92,7 +95,7 @@ final class RDBFile: KeySource {
             return piece
         }
         let start = try self.piece(at: 0).readableBytesView
-        // A compressed file that was cut off before its magic number must not pass for an empty table.
+        // A compressed file that was truncated within its magic number must not be mistaken for an empty table.
         let isStump = start.count < GzipReader.magic.count && self.name.lowercased().hasSuffix(".gz")
         guard isStump || start.starts(with: GzipReader.magic) else { return next }
         return try GzipReader(name: self.name, readCompressed: next).next

@@ -12,35 +12,37 @@ import GyreSystem
 import NIOCore
 import Synchronization
 
-/// The Redis databases of a cluster, as import and export use them: whole keys, many at once. Safe from any thread.
+/// Reads and writes whole keys of a cluster's Redis databases in batches, for import and export. Thread-safe.
 final class RedisDatabases: Sendable {
-    /// What a read has found.
+    /// The result of reading one key.
     struct Found {
-        /// When it was read.
+        /// The time of the read.
         let time: UInt64
         var value: RedisValue?
         var expiry: UInt64?
         var version = KeyVersion(stamp: nil, context: VersionVector())
         /// False for a hash whose fields have all expired, which has no `value` either.
         var isAbsent = true
-        /// Whether its latest write was made here.
+        /// Whether this import made the latest write to the key.
         var isOwn = false
     }
 
-    /// How long a request may take, and how long the cluster may fail in a way that passes.
+    /// The timeout of a request. It also limits how long transient cluster errors are retried.
     private static let requestTimeout = Duration.seconds(30)
 
     let client: GyreClient
     private let strictKeys: StrictKeys
     private let ids = RequestIDs()
-    /// The date of all its writes. It tells them from those of clients, and lets a client's write win that is concurrent with one.
+    /// The timestamp of all writes of this import. It distinguishes them from clients' writes, and makes a concurrent
+    /// client write win.
     private let date: HybridTime
     private let began = ContinuousClock.now
-    /// Whether a write has got no answer. One disk may have it, and merge it into a later value of its key.
+    /// Whether any write went unacknowledged. One replica may have stored it, and may merge it into a later value of
+    /// its key.
     let hasStrayWrite = Atomic(false)
 
     init(_ client: GyreClient) async throws {
-        // A cluster that does not answer at all is not waited for.
+        // Fail without retries if the cluster does not respond at all.
         _ = try await client.call(.admin(.status))
         guard
             case .moment(let moment) = try await Self.withRetries({ try await client.call(.admin(.moment(after: nil))) }
@@ -50,13 +52,15 @@ final class RedisDatabases: Sendable {
         self.strictKeys = StrictKeys(client, timeout: Self.requestTimeout)
     }
 
-    /// The cluster's time, in milliseconds since 1970, or this machine's if that is earlier: one clock that is ahead makes no key look expired.
+    /// The earlier of the cluster time and the local time, in milliseconds since 1970. A single fast clock therefore
+    /// cannot make a key look expired.
     var now: UInt64 {
         let passed = UInt64((.now - self.began) / .milliseconds(1))
         return min(self.date.wall.milliseconds + passed, WallTime.current.milliseconds)
     }
 
-    /// Whole values replace each other only where all nodes merge them by the same rules.
+    /// Throws if a node does not support `format`. Replacing whole values works only if all nodes merge them by the
+    /// same rules.
     func checkNodes(for format: FormatVersion = .streams) async throws {
         guard case .status(let status) = try await self.call([.admin(.status)])[0] else { return }
         if let late = status.members.map(\.record).first(where: { $0.state != .removed && $0.format < format }) {
@@ -86,7 +90,7 @@ final class RedisDatabases: Sendable {
         return Set(names.indices.filter { allowed.contains(names[$0]) })
     }
 
-    /// Hands over the keys of a database, page by page, while `body` returns true.
+    /// Passes the keys of a database to `body`, page by page, until `body` returns false.
     func list(_ database: Int, _ body: ([SourceKey]) async throws -> Bool) async throws {
         try await self.list(bucket: String(buffer: Database.buckets[database])) {
             try await body($0.map { SourceKey(database, $0) })
@@ -104,7 +108,8 @@ final class RedisDatabases: Sendable {
         } while cursor != nil
     }
 
-    /// Hands over each key with its place. Sizes are not known ahead, so it asks for more at once the smaller they turn out.
+    /// Reads the keys, and passes each result to `body` with its index. Value sizes are not known in advance, so the
+    /// batch size adapts to the sizes read so far.
     func read(_ keys: [SourceKey], _ body: (Int, Found) throws -> Void) async throws {
         let names = try keys.map(Self.name)
         var long: [Int] = []
@@ -123,8 +128,8 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    /// As `read(names:)`, but also reads collections above 32 MiB, which a node sends only as journals. Only a list in segments remains
-    /// `longList`.
+    /// Like `read(names:)`, but also reads collections above 32 MiB, which a node sends only as journals. Only a
+    /// segmented list is still reported as `longList`.
     func readWhole(names: [ObjectName], _ body: (Int, ClientResponse, WallTime) throws -> Void) async throws {
         try await self.read(names: names) { place, response, now in
             guard response == .failed(.longList) else { return try body(place, response, now) }
@@ -169,7 +174,7 @@ final class RedisDatabases: Sendable {
         return LoadMode(isStrict: isStrict, wasAbsent: wasAbsent, overwrites: overwrites)
     }
 
-    /// The request that replaces `version`. It is safe to send it twice.
+    /// Returns the request that replaces `version`. It is safe to send the request twice.
     func write(_ name: ObjectName, _ value: RedisValue?, expiry: UInt64?, over version: KeyVersion, mode: LoadMode)
         -> ClientRequest
     {
@@ -177,7 +182,7 @@ final class RedisDatabases: Sendable {
         return self.put(name, value, expiry: expiry, over: version.context, mode: mode)
     }
 
-    /// Stores a list that no record holds.
+    /// Stores a list that is too large for one record.
     func store(long list: Collection, _ name: ObjectName, expiry: UInt64?, over version: KeyVersion, mode: LoadMode)
         async throws
     {
@@ -195,7 +200,7 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    /// As `write`, in any bucket. One that keeps siblings knows no intents.
+    /// Like `write`, but for any bucket. A bucket that keeps siblings does not support intents.
     func put(
         _ name: ObjectName, _ value: RedisValue, _ metadata: VersionMetadata = .none, expiry: UInt64?,
         over context: VersionVector, mode: LoadMode, keepsSiblings: Bool = false
@@ -220,12 +225,13 @@ final class RedisDatabases: Sendable {
         return .put(put)
     }
 
-    /// As `results(of:)`, and throws the first refusal.
+    /// Like `results(of:)`, but throws the first error.
     func call(_ requests: [ClientRequest]) async throws -> [ClientResponse] {
         try await self.results(of: requests).map { try $0.get() }
     }
 
-    /// Sends all, and again those that fail while a node is away or busy. Errors that concern one key are returned, and others thrown.
+    /// Sends all requests, and retries those that fail because a node is down or overloaded. Errors that concern one
+    /// key are returned, and other errors are thrown.
     func results(of requests: [ClientRequest]) async throws -> [Result<ClientResponse, GyreError>] {
         var settled = [Result<ClientResponse, GyreError>?](repeating: nil, count: requests.count)
         try await Self.withRetries {
@@ -269,12 +275,13 @@ final class RedisDatabases: Sendable {
 }
 
 extension GyreError {
-    /// Whether the cluster may still serve other keys, while sending this request again does not help.
+    /// Whether the error is specific to one key. Retrying the request does not help, but requests for other keys may
+    /// succeed.
     var concernsOneKey: Bool { [.tooLarge, .badRequest, .corrupt, .exists].contains(self.code) }
 }
 
 extension SourceKey {
-    /// For a message.
+    /// The key and its database, formatted for a message.
     var text: String { "\(self.word) in database \(self.database)" }
 
     var word: String {

@@ -52,7 +52,8 @@ final class RedisImport {
     private var report: [(String, JSONText)] = []
     /// How many keys the source had at the start.
     private var planned = 0
-    /// Why `--prune` is not applied; nil if the source proves that it covers the keys that it lacks.
+    /// The reason why `--prune` is not applied. Nil if the source is known to cover the whole key space that would be
+    /// pruned.
     private var pruneObjection: String?
 
     init(_ command: ImportCommand, _ client: GyreClient) async throws {
@@ -98,7 +99,7 @@ final class RedisImport {
         let largeDatabases = await self.cluster.largeDatabases()
         self.server?.largeDatabases = largeDatabases
         (source as? RDBFile)?.largeDatabases = largeDatabases
-        // This also fails if the server's data or slots have changed while it made the snapshot.
+        // This also fails if the server's data set or hash slots were replaced while it made the snapshot.
         let statusAfterSnapshot = try await self.server?.status()
         if self.command.redis.follow { self.server?.timeout = { nil } }
         self.name(try await self.check(source))
@@ -107,7 +108,7 @@ final class RedisImport {
         self.copier.rule.prunes = self.command.redis.prune && self.pruneObjection == nil
         let copied = try await self.pass(
             self.command.dryRun ? "comparing" : "copying", source, writes: !self.command.dryRun)
-        // From here on, what this run has not written is a client's.
+        // From here on, any value that this run did not write belongs to a client.
         (self.copier.rule.overwrites, self.copier.rule.prunes) = (false, false)
         guard !self.command.dryRun else { return try self.conclude("dry_run", copied) }
         self.tell("copied", copied)
@@ -121,7 +122,7 @@ final class RedisImport {
     }
 
     private func openFile() throws -> RDBFile {
-        // A replica may reuse its primary's snapshot as the base, and then only the name shows what the file is.
+        // A replica may reuse its primary's snapshot as its AOF base file. Only the name then identifies the file.
         guard !self.command.uncompressedName.hasSuffix(".base.rdb") else {
             throw InputError("cannot read \(self.command.source): \(RDBError.appendOnly)")
         }
@@ -144,7 +145,7 @@ final class RedisImport {
         }
     }
 
-    /// Returns a snapshot of the server, or the server itself where it is scanned.
+    /// Returns a snapshot of the server, or the server itself if its keys must be read with `SCAN`.
     private func open(_ server: SourceServer, _ status: SourceStatus) async throws -> any KeySource {
         if let shard = status.shard {
             self.meter.warn(
@@ -175,7 +176,7 @@ final class RedisImport {
 
     private func snapshot(from replica: Replica) async throws -> RDBFile {
         let file = try RDBFile.temporary(for: "the snapshot")
-        // Handed to the listener below, and not used here again.
+        // The connection is passed to the listener task below, and is not used here afterwards.
         nonisolated(unsafe) let connection = try await replica.attach { piece in
             try file.write(piece)
             self.meter.show { _ in "receiving the snapshot: \(file.length >> 20) MiB" }
@@ -191,7 +192,7 @@ final class RedisImport {
     private func warnOfWrites(since snapshot: SourceStatus) async {
         guard let server = self.server else { return }
         server.timeout = { .zero }
-        // The import of the snapshot is complete, whatever has become of the server since.
+        // Errors are ignored, because the import of the snapshot is already complete.
         guard let status = try? await server.status(), status.hasChanged(since: snapshot) == true else { return }
         self.meter.warn(
             "\(server.address) has accepted writes since the snapshot, and they were not copied; use --follow "
@@ -216,7 +217,7 @@ final class RedisImport {
             }
             self.meter.show { _ in "checking: \(countText(self.planned, "key"))" }
         }
-        // An export may be the only copy that is left of a cluster, and its keys cannot be changed to make them fit.
+        // A Gyre export may be the last copy of a cluster, and its keys cannot be changed to fit the limits.
         let isExport = (source as? RDBFile)?.origin.isGyreExport == true
         if refused.total > 0, !self.command.dryRun, !isExport {
             for line in refused.lines() { self.meter.warn(line) }
@@ -240,7 +241,8 @@ final class RedisImport {
         return libraries
     }
 
-    /// Only a node can run their code to find their functions, and it does that for Redis clients.
+    /// Warns that the function libraries are not imported. Finding their functions requires running their code, which a
+    /// node does only for Redis clients.
     private func name(_ libraries: [ByteBuffer]) {
         for code in libraries {
             let title = String(decoding: code.readableBytesView.prefix(200).prefix { $0 >= 32 }, as: UTF8.self)
@@ -257,7 +259,7 @@ final class RedisImport {
         }
     }
 
-    /// Copies what changes until a signal comes, and returns the last pass over all keys.
+    /// Copies changes until a signal arrives, and returns the tally of the last pass over all keys.
     private func follow(_ server: SourceServer, copiedUpTo: ContinuousClock.Instant) async throws -> ImportTally {
         let follower = try await Follower(
             server, replica: self.replica, copier: self.copier, meter: self.meter, copiedUpTo: copiedUpTo)
@@ -269,7 +271,8 @@ final class RedisImport {
         }
     }
 
-    /// Only a key that is written again with another value can suffer from a write that comes back.
+    /// The warning about unacknowledged writes. It applies only to `--follow`, because such a write can harm only a key
+    /// that is later written with another value.
     private var doubts: [String] {
         guard self.command.redis.follow, self.cluster.hasStrayWrite.load(ordering: .relaxed) else { return [] }
         return [

@@ -2,23 +2,23 @@ import GyreRedis
 import NIOCore
 import Synchronization
 
-/// Poses as a replica of a Redis server: takes its snapshot, and then learns which keys change. Safe from any thread.
+/// Acts as a replica of a Redis server: it downloads a snapshot, and then tracks which keys change. Thread-safe.
 final class Replica: Sendable {
-    /// The server has no snapshot for this client.
+    /// The server did not provide a snapshot to this client.
     struct Refusal: InputOutputError {
         let description: String
     }
 
     private struct State {
         var history = "?"
-        /// From this offset, `PSYNC` asks for -1: for everything.
+        /// With this initial offset, `PSYNC` sends -1, which requests a full resynchronization.
         var changes = ChangedKeys(offset: -2, database: nil)
         var copied: Int64 = 0
         var isAttached = true
         var failure: (any Error)?
     }
 
-    /// The properties of a snapshot are within its first bytes.
+    /// The number of leading bytes of a snapshot that contain its properties.
     private static let headBytes = 4 << 10
     /// How long `take` waits for changes that are in flight.
     private static let deliveryTime = Duration.milliseconds(100)
@@ -32,7 +32,8 @@ final class Replica: Sendable {
         self.runID = runID
     }
 
-    /// Connects, and asks to go on where it was. Where the server sends a snapshot instead, that goes to `save`.
+    /// Connects and asks to resume replication from the last offset. If the server sends a snapshot instead, it is
+    /// passed to `save`.
     func attach(save: (ByteBuffer) throws -> Void) async throws -> SourceConnection {
         let connection = try await SourceConnection(self.address)
         guard try await connection.status().runID == self.runID else {
@@ -42,7 +43,7 @@ final class Replica: Sendable {
         let reply: Reply
         do {
             _ = try await connection.ask("REPLCONF capa eof")
-            // Valkey 9 breaks a snapshot off at the first TTL of a field, unless the replica reads its format. Redis refuses the option.
+            // Without this, Valkey 9 aborts the snapshot at the first hash field with a TTL. Redis rejects the option.
             _ = try await connection.ask("REPLCONF version 9.0.0")
             reply = try await connection.ask("PSYNC \(history) \(offset &+ 1)")
         } catch let error as SourceUnavailable where error.cause == .connectionLost && history == "?" {
@@ -74,7 +75,7 @@ final class Replica: Sendable {
     private func download(_ connection: SourceConnection, _ save: (ByteBuffer) throws -> Void) async throws {
         let header = try await connection.line()
         if header.hasPrefix("$EOF:") {
-            // It ends with a mark, behind which the server sends nothing until it is acknowledged.
+            // The snapshot ends with a marker. The server then sends nothing until it receives an acknowledgment.
             var (mark, buffered) = (ByteBuffer(), ByteBuffer())
             mark.writeSubstring(header.dropFirst(5))
             while buffered != mark {
@@ -96,7 +97,7 @@ final class Replica: Sendable {
         }
     }
 
-    /// Reads changes as they come, so that none pile up in the server, until its task is cancelled.
+    /// Reads changes as they arrive, so that they do not accumulate in the server. Runs until its task is cancelled.
     func listen(on first: SourceConnection) async {
         var connection: SourceConnection? = first
         do {
@@ -140,7 +141,8 @@ final class Replica: Sendable {
     /// Whether changes are being received.
     var isAttached: Bool { self.state.withLock { $0.isAttached } }
 
-    /// What has changed since the last call. The result's offset is below `offset` if the stream lags or is interrupted.
+    /// Returns the keys that have changed since the last call. The result's offset is below `offset` if the stream lags
+    /// or is interrupted.
     func take(upTo offset: Int64) async throws -> ChangedKeys.Round {
         let deadline = ContinuousClock.now + Self.deliveryTime
         while self.state.withLock({ $0.changes.offset < offset }), .now < deadline {

@@ -4,10 +4,10 @@ import GyreMembership
 import GyreRedis
 import NIOCore
 
-/// A Redis server as a URL names it. Its description has no password.
+/// A Redis server, parsed from a URL. The description omits the password.
 struct SourceAddress: Sendable, CustomStringConvertible {
     let address: PeerAddress
-    /// Nil for all.
+    /// The database to read, or nil for all databases.
     private(set) var database: Int?
     /// The arguments of `AUTH`, if any.
     private(set) var login: [ByteBuffer] = []

@@ -5,7 +5,8 @@ import GyreRedis
 import NIOCore
 import NIOPosix
 
-/// One connection to a Redis server. It reads only when it is asked to, so what is not used yet stays with the server. One owner.
+/// One connection to a Redis server. It reads only on demand, so unconsumed data stays buffered in the server. Not
+/// thread-safe.
 final class SourceConnection {
     let channel: any Channel
     private let receiver: NIOLoopBound<Receiver>
@@ -41,7 +42,7 @@ final class SourceConnection {
         let reply = try await self.exchange([greeting])[0]
         try SourceUnavailable.check(reply, from: source)
         if case .error(let text) = reply, !text.hasPrefix("NOPERM") {
-            // An error about an unknown command repeats its arguments.
+            // An "unknown command" error repeats the arguments, which here include the password.
             let shown = text.split(separator: ", with args", maxSplits: 1).first ?? ""
             throw InputError("authentication with \(source) failed: \(shown)")
         }
@@ -49,7 +50,7 @@ final class SourceConnection {
 
     deinit { self.channel.close(promise: nil) }
 
-    /// A command whose arguments have no spaces.
+    /// Splits a command line at spaces. The arguments must not contain spaces.
     static func words(_ line: String) -> [ByteBuffer] { line.split(separator: " ").map { ByteBuffer(substring: $0) } }
 
     static func encoded(_ commands: [[ByteBuffer]]) -> ByteBuffer {
@@ -65,7 +66,7 @@ final class SourceConnection {
         return bytes
     }
 
-    /// Sends a pipeline, and returns its replies as they are.
+    /// Sends a pipeline and returns its replies, including error replies.
     func exchange(_ commands: [[ByteBuffer]]) async throws -> [Reply] {
         self.channel.writeAndFlush(Self.encoded(commands), promise: nil)
         var replies: [Reply] = []
@@ -80,12 +81,12 @@ final class SourceConnection {
         return reply
     }
 
-    /// What `INFO` says.
+    /// Returns the server's status from `INFO`.
     func status() async throws -> SourceStatus {
         SourceStatus(info: try self.text(of: try await self.ask("INFO"), to: "INFO"))
     }
 
-    /// The reply to a command that must answer with text.
+    /// Returns the text of a reply that must be a bulk string.
     func text(of reply: Reply, to command: String) throws -> String {
         try SourceUnavailable.check(reply, from: self.source)
         guard case .bulk(let text) = reply else { throw Self.refusal(of: command, reply, by: self.source) }
@@ -101,7 +102,7 @@ final class SourceConnection {
 
     func line() async throws -> String { String(buffer: try await self.parse { try $0.line() }) }
 
-    /// At least one byte of what follows, as it is.
+    /// Reads at least one raw byte, and at most `count`.
     func bytes(atMost count: Int = .max) async throws -> ByteBuffer {
         try await self.parse { $0.rest.readSlice(length: min(count, max(1, $0.rest.readableBytes))) }
     }
@@ -121,11 +122,12 @@ final class SourceConnection {
     }
 }
 
-/// Hands what a channel receives to who waits for it.
+/// Passes the bytes that a channel receives to the waiting reader.
 private final class Receiver: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    /// Redis's own `repl-timeout`: a server pings its replicas every ten seconds, and every second while it makes a snapshot.
+    /// The read timeout, equal to Redis's `repl-timeout`. A server pings its replicas every ten seconds, and every
+    /// second while it makes a snapshot.
     private static let silenceSeconds: Int64 = 60
 
     private var received = ByteBuffer()

@@ -1,14 +1,15 @@
 import GyreRedis
 import NIOCore
 
-/// Reads keys from a running Redis with `SCAN` and `DUMP`. It changes nothing there. One owner.
+/// Reads keys from a running Redis server with `SCAN` and `DUMP`, without modifying it. Not thread-safe.
 ///
-/// Every pipeline ends by asking for the server's status, and its replies are used only if that status shows complete data.
+/// Every pipeline ends by requesting the server's status. The replies are used only if that status shows that the
+/// server's data is complete.
 final class SourceServer: KeySource {
     private static let retryPause = Duration.milliseconds(200)
 
     let address: SourceAddress
-    /// Whether it has `PEXPIRETIME`, which came with Redis 7.
+    /// Whether the server supports `PEXPIRETIME`, which was added in Redis 7.
     private(set) var tellsExpiries = false
     /// How long the server may be unavailable; nil for no limit.
     var timeout: () -> Duration?
@@ -16,13 +17,13 @@ final class SourceServer: KeySource {
     var onWait: (SourceUnavailable) -> Void
     /// The databases whose collections may be large.
     var largeDatabases: Set<Int> = []
-    /// Nil after it has failed.
+    /// Nil after the connection has failed.
     private var connection: SourceConnection?
     private var isClusterNode = false
-    /// The last status without an obstacle.
+    /// The last status that showed the server to be readable.
     private var verified: SourceStatus?
 
-    /// Waits until the server can be read. One that does not accept the first connection is not waited for.
+    /// Waits until the server can be read. Fails immediately if the server does not accept the first connection.
     init(_ address: SourceAddress, timeout: Duration, onWait: @escaping (SourceUnavailable) -> Void) async throws {
         self.address = address
         self.timeout = { timeout }
@@ -39,10 +40,10 @@ final class SourceServer: KeySource {
 
     var scope: SourceScope { SourceScope(database: self.address.database, shard: self.verified?.shard) }
 
-    /// Waits until the server reports no obstacle.
+    /// Waits until the server is readable, and returns its status.
     func status() async throws -> SourceStatus { try await self.retrying { try await self.exchange([]).status } }
 
-    /// Waits until the server also proves that it has all writes up to now.
+    /// Like `status`, but also waits until the server is known to have all writes up to now.
     func currentStatus() async throws -> SourceStatus {
         let earlier = try await self.status()
         return try await self.retrying {
@@ -58,16 +59,16 @@ final class SourceServer: KeySource {
         }
     }
 
-    /// Runs `body` again while the server is unavailable.
+    /// Runs `body`, and retries it while the server is unavailable.
     func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
         var outageStart: ContinuousClock.Instant?
         while true {
             do {
-                // This is cheaper than `body`, and notices a restart first.
+                // A status request is cheaper than `body`, and detects a restart before `body` runs.
                 if outageStart != nil { _ = try await self.exchange([]) }
                 return try await body()
             } catch let error as SourceUnavailable {
-                // Loading takes as long as the data needs, and ends by itself.
+                // Loading does not count toward the timeout, because it depends on the data size and always ends.
                 let start = error.cause == .loading ? .now : outageStart ?? .now
                 outageStart = start
                 if let timeout = self.timeout(), .now - start >= timeout {
@@ -87,7 +88,7 @@ final class SourceServer: KeySource {
             throw InputError("\(self.address) \(SourceStatus.Discontinuity.restarted)")
         }
         if status.isClusterNode {
-            // Without it, a node that is a replica, or becomes one in a failover, redirects all reads. A primary does not need it.
+            // A replica redirects all reads without READONLY, and a primary may become a replica in a failover.
             _ = try await connection.ask("READONLY")
         }
         if status.isGyreInClusterMode {
@@ -99,7 +100,7 @@ final class SourceServer: KeySource {
         return connection
     }
 
-    /// Sends a pipeline once, and checks the status that the server has after it.
+    /// Sends a pipeline without retries, and checks the server's status after it.
     private func exchange(_ commands: [[ByteBuffer]]) async throws -> (replies: [Reply], status: SourceStatus) {
         let connection = try await self.connect()
         let questions = self.isClusterNode ? ["INFO", "CLUSTER INFO", "CLUSTER NODES"] : ["INFO"]
@@ -139,7 +140,7 @@ final class SourceServer: KeySource {
         }
     }
 
-    /// Nil where the server has no such database.
+    /// Sends the commands to `database`. Returns nil if the server has no such database.
     private func ask(_ commands: [[ByteBuffer]], in database: Int) async throws -> [Reply]? {
         let replies = try await self.ask([SourceConnection.words("SELECT \(database)")] + commands)
         // A server with one database may refuse every `SELECT`.
@@ -150,7 +151,8 @@ final class SourceServer: KeySource {
         return nil
     }
 
-    /// A node that holds keys of another shard is receiving them in a migration, which a replica does not report.
+    /// Throws if the key belongs to another shard. The node is then receiving it in a slot migration, which a replica
+    /// does not report.
     func checkOwnership(of key: SourceKey) throws {
         guard self.verified?.shard?.serves(key.key) == false else { return }
         throw InputError(
@@ -178,20 +180,20 @@ final class SourceServer: KeySource {
         return try await self.libraries()
     }
 
-    /// The texts of its function libraries.
+    /// Returns the source code of the server's function libraries.
     func libraries() async throws -> [ByteBuffer] {
         let reply = try await self.ask([SourceConnection.words("FUNCTION LIST WITHCODE")])[0]
         guard case .array(let libraries) = reply else { return [] }
         return libraries.compactMap(\.strings.last)
     }
 
-    /// What these keys hold now. Keys outside of `scope` are skipped.
+    /// Reads the current values of these keys. Keys outside `scope` are skipped.
     func read(_ keys: [SourceKey], _ body: ([SourceEntry]) async throws -> Void) async throws {
         let usage = SourceConnection.words("MEMORY USAGE")
         let scope = self.scope
         for (database, all) in Dictionary(grouping: keys.filter { scope.contains($0) }, by: \.database) {
             for start in stride(from: 0, to: all.count, by: BatchLimit.keys) {
-                // The server holds the replies of a pipeline in memory, so large keys are asked for few at a time.
+                // The server buffers the replies of a pipeline in memory, so large keys are read a few at a time.
                 let keys = all[start...].prefix(BatchLimit.keys)
                 guard let sizes = try await self.ask(keys.map { usage + [$0.key] }, in: database) else { break }
                 var (batch, bytes) = ([SourceKey](), 0)
@@ -240,7 +242,7 @@ final class SourceServer: KeySource {
 }
 
 extension Reply {
-    /// Those among the elements of an array.
+    /// The bulk strings among the elements of an array reply.
     var strings: [ByteBuffer] {
         guard case .array(let all) = self else { return [] }
         return all.compactMap { if case .bulk(let bytes) = $0 { bytes } else { nil } }

@@ -8,7 +8,8 @@ struct SourceUnavailable: InputOutputError {
         case temporary
     }
 
-    /// A node redirects keys of its own slots only during a failover or a migration, which its status then shows.
+    /// The temporary error codes. They include redirections, because a node redirects keys of its own slots only
+    /// during a failover or a migration, which its status then shows.
     private static let temporaryCodes: Set<Substring> = [
         "BUSY", "MASTERDOWN", "NOMASTERLINK", "CLUSTERDOWN", "TRYAGAIN", "MOVED", "ASK",
     ]
