@@ -5,24 +5,23 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// What is wanted of a backup.
 package struct BackupOptions: Sendable {
-    /// How many backups of the cluster stay; nil for all.
+    /// How many of the cluster's backups to keep, or nil to keep all.
     package var keep: Int?
     /// Whether the users are included, if the caller may read them.
     package var wantsUsers = true
     /// The age at which the nodes report the last backup to this destination as overdue; nil leaves it unchanged.
     package var maxAge: Duration?
 
-    /// A backup with users that removes no older ones.
+    /// The default options, which include users and remove no older backups.
     package init() {}
 }
 
 /// Copies all keys of a running cluster to a destination, or those that have changed since the last backup.
 package struct Backup: Sendable {
-    /// How often the backup starts over because it has found a damaged file of an earlier backup.
+    /// The maximum number of restarts after finding a damaged file of an earlier backup.
     private static let restartsMax = 3
-    /// How often the name of a backup may be taken, about a quarter of a second apart.
+    /// The maximum number of attempts to claim a backup name. They are about a quarter of a second apart.
     private static let namesMax = 40
 
     private let client: GyreClient
@@ -30,7 +29,6 @@ package struct Backup: Sendable {
     private let options: BackupOptions
     private let meter: any BackupMeter
 
-    /// Joins the parts.
     package init(_ client: GyreClient, _ location: BackupLocation, _ options: BackupOptions, _ meter: any BackupMeter) {
         self.client = client
         self.location = location
@@ -38,7 +36,7 @@ package struct Backup: Sendable {
         self.meter = meter
     }
 
-    /// Makes a backup, and afterwards removes older ones of this cluster as `Rotation` says.
+    /// Creates a backup, and then removes this cluster's outdated backups as `Rotation` determines.
     package func run() async throws -> BackupReceipt {
         do {
             return try await BackupRun.perform(
@@ -48,7 +46,7 @@ package struct Backup: Sendable {
                 try await withTaskExecutorPreference(BlockingExecutor.shared) { try await self.backUp(run) }
             }
         } catch let error as GyreError where error.code == .noNodeReachable && error.hasReachedCluster {
-            // The cluster has answered, so this is a missed quorum.
+            // The cluster was reachable earlier, so report this as a missed quorum.
             throw GyreError(.unavailable, error.message, try: error.commandHint)
         }
     }
@@ -109,7 +107,7 @@ package struct Backup: Sendable {
         }
     }
 
-    /// Claims a name for the backup, and returns the calm status whose clock gives that name.
+    /// Claims a name for the backup. Returns the result of `calmStatus`, from whose clock the name is derived.
     private func claimName(in destination: BackupDestination, for owner: String, _ copy: ClusterCopy) async throws
         -> ClusterStatus
     {
@@ -118,19 +116,19 @@ package struct Backup: Sendable {
             let status = try await copy.calmStatus()
             let name = BackupNames.backup(at: status.clock)
             if !taken.contains(name), try destination.claim(name, for: owner) { return status }
-            // Two clusters that want the same name must not keep colliding.
+            // The random delay keeps two clusters that chose the same name from colliding again.
             try await Task.sleep(for: .milliseconds(Int.random(in: 150...350)))
         }
         throw BackupError("a backup with the current timestamp already exists; check the clocks of the nodes")
     }
 
-    /// Returns the backups that it has deleted.
+    /// Removes outdated backups and files, and returns the names of the deleted backups.
     private func rotate(_ destination: BackupDestination, after receipt: BackupReceipt, _ run: BackupRun) async throws
         -> [String]
     {
         func report(_ failure: String) throws(BackupError) {
             let text = "backup \(receipt.backup) is complete, but \(failure)"
-            // Without --keep, the command has done all that it was asked to do.
+            // Without --keep, the user did not ask for any removal, so this is only a warning.
             guard self.options.keep == nil else { throw BackupError(text) }
             self.meter.warn(text)
         }

@@ -22,7 +22,7 @@ final class BackupAudience: Sendable {
     /// The members that have not been removed.
     var members: [MemberRecord] { self.known.withLock { $0 } }
 
-    /// Looks for nodes that have joined or left. If no node answers, the list stays as it is.
+    /// Updates the member list with nodes that have joined or left. The list is unchanged if no node responds.
     func refresh() async {
         guard let report = try? await self.client.freshReport(until: .now() + .seconds(Self.timeoutSeconds)) else {
             return
@@ -37,7 +37,7 @@ final class BackupAudience: Sendable {
         }
     }
 
-    /// Asks all members that read `format`, at the same time.
+    /// Sends `question` concurrently to all members that support `format`.
     func ask<Asked: Question>(_ question: Asked, format: FormatVersion = .backupCuts) async
         -> [MemberAnswer<Asked.Answer>]
     {
@@ -51,7 +51,7 @@ final class BackupAudience: Sendable {
         }
     }
 
-    /// Counts the answers to a request for the lease. Nodes that are still joining have no vote, but may refuse.
+    /// Counts the responses to a lease request. A joining node has no vote, but its refusal counts.
     func votes(in answers: [MemberAnswer<BackupNotice.Answer>]) -> LeaseVotes {
         let voters = Set(self.members.filter { $0.state != .joining }.map(\.node))
         var votes = LeaseVotes(voters: voters.count)

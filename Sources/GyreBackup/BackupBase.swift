@@ -1,10 +1,12 @@
-/// What an incremental backup builds on: the checkpoint of an interrupted backup, or else the cluster's newest backup.
+/// The base of an incremental backup: the checkpoint of an interrupted backup if there is one, and otherwise the
+/// cluster's newest backup.
 struct BackupBase {
     let destination: BackupDestination
     let owner: String
     let meter: any BackupMeter
 
-    /// The manifest of the base without its damaged files; an empty one if there is no base. `now` is the cluster's time.
+    /// Returns the base's manifest without its damaged files, or an empty manifest if there is no base. `now` is the
+    /// cluster time.
     func load(partitionCount: Int, at now: UInt64) throws(BackupError) -> Manifest {
         let present = try self.destination.dataFiles()
         var base = try self.checkpoint(among: present)
@@ -24,7 +26,7 @@ struct BackupBase {
         return manifest
     }
 
-    /// Damage to an earlier backup is no reason not to make a new one.
+    /// Warns about a damaged earlier backup. The damage does not prevent a new backup.
     func warn(ofDamage error: BackupError) {
         self.meter.warn(
             "\(error). Its keys are being copied again. Older backups that need this file cannot be restored.")
@@ -52,7 +54,7 @@ struct BackupBase {
                 guard receipt.hasManifest, receipt.owner == self.owner else { continue }
                 return try self.destination.manifest(of: name, receipt)
             } catch {
-                // An older backup serves as well, and the rotation reports the backups that cannot be read.
+                // An older backup can serve as the base instead. The rotation reports unreadable backups.
                 guard !error.isStoreFailure else { throw error }
             }
         }

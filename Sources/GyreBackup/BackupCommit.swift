@@ -15,7 +15,8 @@ extension BackupDestination {
         return false
     }
 
-    /// Fills the claimed folder of a backup whose data files are stored. The receipt comes last, and makes it a backup.
+    /// Fills the claimed folder of a backup whose data files are stored. The receipt is written last, and marks the
+    /// backup as complete.
     ///
     /// - Parameters:
     ///   - receipt: gets the hashes of the other files.
@@ -36,7 +37,7 @@ extension BackupDestination {
         let present = try self.dataFiles()
         for file in manifest.distinctFiles {
             try self.checkSize(of: file, in: present)
-            // A file without a tag was read or written by this backup, and only reading it again could show a change.
+            // Skip files without a tag: this backup has read or written them, and only a reread could show a change.
             guard present[file.name]?.tag != nil else { continue }
             manifest.tags[file.name] = try self.check(file, tag: manifest.tags[file.name], in: present)
         }
@@ -48,11 +49,11 @@ extension BackupDestination {
         let receiptPath = "\(folder)/\(BackupNames.receipt)"
         try self.store.write(ByteBuffer(string: receipt.json.line + "\n"), to: receiptPath)
         do { try await confirmLease() } catch {
-            // The lease ended during a slow upload, so the next backup may have taken this one for abandoned.
+            // The lease expired during a slow upload, so the next backup may have treated this one as abandoned.
             try self.store.remove(receiptPath)
             throw error
         }
-        // The backup is complete even if these stay. The rotation removes the checkpoint or reports the failure.
+        // The backup is complete even if these fail. The rotation removes the checkpoint or reports the failure.
         try? self.store.remove("\(folder)/\(BackupNames.marker(of: receipt.owner))")
         try? self.store.remove(BackupNames.path(ofDataFile: BackupNames.checkpoint(of: receipt.owner)))
     }

@@ -6,7 +6,7 @@ import NIOCore
 /// Each backup has a folder with its receipt, its manifest, the bucket properties, the users, and the checksums of the data files that it
 /// needs. The data files are in the folder `files`, and backups share them.
 package struct BackupDestination: Sendable {
-    /// How much of a file is read at once to compute its hash.
+    /// The number of bytes read at a time when hashing a file.
     private static let hashStepBytes: UInt64 = 48 << 20
 
     let store: any BackupStore
@@ -21,7 +21,8 @@ package struct BackupDestination: Sendable {
 
     // MARK: - Finished backups
 
-    /// The finished backups, oldest first. They include those that cannot be read, so that no older one passes for the newest.
+    /// The names of the finished backups, oldest first. Unreadable backups are included, so that an older backup is not
+    /// mistaken for the newest.
     package func backups() throws(BackupError) -> [String] {
         try self.store.folders().filter { folder in
             !folder.name.hasPrefix(".")
@@ -58,7 +59,7 @@ package struct BackupDestination: Sendable {
         return nil
     }
 
-    /// The backup of that name, or the newest.
+    /// Returns `name` if that backup exists, or the newest backup if `name` is nil.
     package func chosen(_ name: String?) throws(BackupError) -> String {
         if let name, BackupNames.isBackup(name), (try? self.store.has(BackupNames.receipt, in: name)) ?? false {
             return name
@@ -91,7 +92,8 @@ package struct BackupDestination: Sendable {
         return text.split(separator: "\n").map { String($0.split(separator: "/").last ?? "") }
     }
 
-    /// Reads a file in the folder of a backup. `hash` is from the receipt, and is nil if an older version wrote it.
+    /// Reads and decodes a file in a backup's folder. `hash` comes from the receipt, and is nil if an older version
+    /// wrote the receipt.
     func part<Content>(
         _ name: String, of backup: String, hash: String?, decode: (inout ByteReader) throws -> Content
     ) throws(BackupError) -> Content {
@@ -110,7 +112,8 @@ package struct BackupDestination: Sendable {
     /// All files in the folder of data files, by name.
     func dataFiles() throws(BackupError) -> [String: StoredFile] { try self.store.files(in: BackupNames.files) }
 
-    /// Checks that a data file is still as it was written, and returns its present tag. It is read unless it still has `tag`.
+    /// Checks that a data file is unchanged, and returns its current tag. The file is read and hashed unless its tag
+    /// still equals `tag`.
     func check(_ file: Manifest.File, tag: FileTag?, in present: [String: StoredFile]) throws(BackupError) -> FileTag? {
         try self.checkSize(of: file, in: present)
         let found = present[file.name]?.tag
@@ -150,7 +153,8 @@ package struct BackupDestination: Sendable {
         return index
     }
 
-    /// The indexes among the `listed` files of a backup, one for each of `partitionCount` partitions and in their order.
+    /// Returns the index files among the `listed` files of a backup, in partition order. Throws unless there is exactly
+    /// one per partition.
     func separateIndexes(of backup: String, listed: [String], partitionCount: Int) throws(BackupError) -> [String] {
         let indexes = listed.filter { $0.hasSuffix(DataFileKind.keys.suffix) }.sorted()
         guard partitionCount > 0, indexes.count == partitionCount,

@@ -2,17 +2,16 @@ import Glibc
 import GyreS3
 import GyreSystem
 
-/// Why a backup or a restore cannot go on, in words for a person.
+/// An error that stops a backup or a restore, with a human-readable description.
 package struct BackupError: Error, CustomStringConvertible {
     static let unexpectedResponse = BackupError("a node sent an unexpected response")
 
     package let description: String
     /// The path in the destination of a file that is missing, truncated or corrupt, if that is the cause.
     private(set) var damagedFile: String?
-    /// Whether an object store has failed or refused a request. That says nothing about the backups in it.
+    /// Whether an object store failed or refused a request. Such an error does not imply that a backup is damaged.
     package private(set) var isStoreFailure = false
 
-    /// Wraps the explanation.
     package init(_ description: String) { self.description = description }
 
     /// Explains what is wrong with a file of the destination.
@@ -30,7 +29,7 @@ package struct BackupError: Error, CustomStringConvertible {
         self.isStoreFailure = true
     }
 
-    /// A system call on `path` that failed just now. `action` is a verb.
+    /// Describes the system call on `path` that has just failed, using `errno`. `action` is a verb.
     init(_ action: String, _ path: String) {
         self.init("cannot \(action) \(path): \(String(cString: strerror(errno)))")
     }

@@ -1,19 +1,19 @@
-/// How far a backup or a restore has come.
+/// The progress of a backup or a restore.
 package struct BackupProgress: Sendable {
-    /// Partitions done, of how many.
+    /// The number of partitions completed.
     package var done = 0
-    /// See `done`.
+    /// The total number of partitions.
     package var planned = 0
-    /// Keys in them.
+    /// The number of keys in the completed partitions.
     package var keys: UInt64 = 0
 }
 
-/// Whoever watches a backup or a restore.
+/// Receives the progress and messages of a backup or a restore.
 package protocol BackupMeter: Sendable {
-    /// What is being done or waited for.
+    /// Reports the current activity or wait.
     func say(_ text: String)
-    /// What the operator must know, however the output is read.
+    /// Reports a warning that the operator must see in every output mode.
     func warn(_ text: String)
-    /// How far it is.
+    /// Reports the progress.
     func show(_ progress: BackupProgress)
 }

@@ -31,17 +31,17 @@ enum BackupNames {
     private static let checkpointSuffix = ".checkpoint"
     private static let unfinishedSuffix = ".part"
 
-    /// The name of the backup that begins at that moment: `20261221T074500Z`.
+    /// The name of a backup that starts at the given time, such as `20261221T074500Z`.
     static func backup(at milliseconds: UInt64) -> String {
         RFC3339.format(WallTime(milliseconds: milliseconds)).filter { $0 != "-" && $0 != ":" }
     }
 
-    /// Whether it is the name of a backup.
+    /// Whether `name` has the form of a backup name.
     static func isBackup(_ name: some StringProtocol) -> Bool {
         name.utf8.elementsEqual("00000000T000000Z".utf8) { $1 == UInt8(ascii: "0") ? Self.isDigit($0) : $0 == $1 }
     }
 
-    /// The name of the empty file that is in the folder of a backup while the backup is being written.
+    /// The name of the empty marker file that exists in a backup's folder while the backup is being written.
     static func marker(of owner: String) -> String { owner + ".unfinished" }
 
     /// The name of the manifest of an unfinished backup, in the folder of data files.
@@ -74,7 +74,8 @@ enum BackupNames {
         return Int(start)
     }
 
-    /// Whether it is a file that was not written to its end. Older versions named these `BACKUP-PARTITION.keys.part` or `.records.part`.
+    /// Whether `name` denotes a partly written file. Older versions named these `BACKUP-PARTITION.keys.part` or
+    /// `.records.part`.
     static func isUnfinished(_ name: String) -> Bool {
         guard name.hasSuffix(Self.unfinishedSuffix) else { return false }
         let stem = name.dropLast(Self.unfinishedSuffix.count)

@@ -3,13 +3,13 @@ import GyreClient
 import GyreMerkle
 import GyreMessages
 
-/// Brings every partition of a backup up to date with a source, once.
+/// One pass that brings every partition of a backup up to date with a source.
 struct BackupPass: Sendable {
     private static let partitionsAtOnce = 4
     /// After this time without an answer, the operator is told which node the copy is waiting for.
     private static let stallNotice = Duration.seconds(5)
 
-    /// What a pass, or its copy of one partition, has seen.
+    /// The statistics of a pass, or of the copy of one partition.
     struct Outcome: Sendable {
         var keys: UInt64 = 0
         /// The number of records that came from nodes.
@@ -72,7 +72,7 @@ struct BackupPass: Sendable {
         let copy = PartitionCopy(earlier, from: source, to: self.writer, shape: shape, salt: self.salt)
         let owners = self.source.owners(of: earlier.partition)
         var failures: [NodeID: GyreError] = [:]
-        // Most records come from the first owner, so the partitions begin with different ones.
+        // Most records come from the first owner asked, so rotate the first owner across partitions.
         let turn = owners.isEmpty ? 0 : earlier.partition % owners.count
         for owner in owners[turn...] + owners[..<turn] {
             try Task.checkCancellation()

@@ -4,7 +4,7 @@ import GyreMessages
 package import GyreReports
 import NIOCore
 
-/// What a backup says of itself. Pure value.
+/// The metadata of a backup, stored as `receipt.json`.
 package struct BackupReceipt: Codable, Hashable, Sendable {
     /// The format that this code writes, and the newest that it reads. docs/internals/storage-format.md lists the formats.
     static let formatVersion = 7
@@ -13,35 +13,36 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
 
     /// The version of the format.
     package var format = 1
-    /// The name of the backup: when it began.
+    /// The name of the backup, which is its start time.
     package var backup: String
-    /// The cluster that it is of.
+    /// The name of the cluster that was backed up.
     package var cluster: String
-    /// Its nodes, also those that were removed.
+    /// The IDs of the cluster's nodes, including removed ones.
     package var nodes: [String]
-    /// When it began and ended, in milliseconds since 1970-01-01T00:00Z. What was acknowledged before the first is in it.
+    /// The start time, in milliseconds since 1970-01-01T00:00Z. The backup contains every write acknowledged before it.
     package var beganMilliseconds: UInt64
-    /// See `beganMilliseconds`.
+    /// The end time, in milliseconds since 1970-01-01T00:00Z.
     package var endedMilliseconds: UInt64 = 0
-    /// Keys, and the bytes of their records.
+    /// The number of keys.
     package var keys: UInt64 = 0
-    /// See `keys`.
+    /// The total size of the keys' records.
     package var bytes: UInt64 = 0
-    /// Records that came from nodes, and bytes that were written: what this backup has cost.
+    /// The number of records that this backup fetched from nodes.
     package var keysFetched: UInt64 = 0
-    /// See `keysFetched`.
+    /// The number of bytes that this backup wrote.
     package var bytesWritten: UInt64 = 0
-    /// Nodes that did not answer. More than half of the owners of each key did.
+    /// The nodes that did not respond. A majority of the owners of each key did respond.
     package var silent: [String] = []
-    /// XXH128 of the file `buckets`; older programs wrote none.
+    /// XXH128 of the file `buckets`; nil if an older version wrote the backup.
     var bucketsHash: String?
-    /// Keys that were seen to change while it ran; 0 for a consistent backup, and nil if that is unknown.
+    /// The number of keys that were seen to change during the backup. It is 0 for a consistent backup, and nil if
+    /// unknown.
     package var keysChanged: UInt64?
-    /// Whether the cluster asked for logins: `off`, `audit` or `on`; nil where nobody has asked.
+    /// The cluster's authentication mode (`off`, `audit` or `on`), or nil if it was not queried.
     package var auth: String?
-    /// How many users it has, and XXH128 of the file `users`; nil when it was made without them.
+    /// The number of users, or nil if the backup does not include users.
     package var users: UInt64?
-    /// See `users`.
+    /// XXH128 of the file `users`, or nil if the backup does not include users.
     var usersHash: String?
     /// The cluster's ID; nil before format 7, and for a cluster that has none.
     var clusterID: String?
@@ -52,7 +53,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     /// How many attempts the cut took; 0 without a cut, and nil before format 7.
     package var cutAttempts: UInt64?
     private var consistent: Bool?
-    /// The older backups that `--keep` has deleted after this one. They are not stored.
+    /// The older backups that `--keep` deleted after this backup. This field is not stored in the receipt.
     package var deletedBackups: [String] = []
 
     /// Whether the backup is proven to be a consistent cut.
@@ -62,10 +63,10 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     }
 
     var hasManifest: Bool { self.format >= Self.firstFormatWithManifest }
-    /// What the names of its files begin with.
+    /// The prefix of the names of the backup's data files.
     var owner: String { self.clusterID ?? BackupNames.noOwner }
 
-    /// What `auth` says. A word of a later version is taken for the strictest.
+    /// The parsed `auth`. An unknown mode from a later version is treated as the strictest mode.
     var mode: AccessMode? { self.auth.map { AccessMode(text: $0) ?? .on } }
 
     private enum CodingKeys: String, CodingKey {
@@ -83,7 +84,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
         case cutAttempts = "cut_attempts"
     }
 
-    /// For programs, and for the directory of the backup.
+    /// The receipt as JSON, for `--json` and for `receipt.json`.
     package var json: JSONText {
         let later: [(String, JSONText?)] = [
             ("buckets_hash", self.bucketsHash.map(JSONText.text)),
@@ -107,10 +108,11 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
             ] + later.compactMap { name, value in value.map { (name, $0) } })
     }
 
-    /// Whether most of its keys are gone in a later backup that has so many.
+    /// Whether a later backup with `keys` keys has fewer than half as many as this one.
     func hasLostMost(by keys: UInt64) -> Bool { self.keys - min(self.keys, keys) > keys }
 
-    /// Whether it is of that cluster. The name does not tell, since many have the default; the identity of a node does.
+    /// Whether this backup is of the given cluster. Many clusters use the default name, so a node ID must match as
+    /// well.
     func isOf(cluster: String, nodes: [String]) -> Bool {
         self.cluster == cluster && !Set(self.nodes).isDisjoint(with: nodes)
     }
@@ -124,7 +126,7 @@ extension BackupReceipt {
         self.beganMilliseconds = beganMilliseconds
     }
 
-    /// Reads the document; nil when it is none.
+    /// Parses a receipt. Returns nil if the document is invalid.
     init?(_ document: ByteBuffer) {
         guard let receipt = try? JSONDecoder().decode(Self.self, from: Data(document.readableBytesView)) else {
             return nil

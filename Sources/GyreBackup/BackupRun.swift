@@ -10,14 +10,14 @@ import Synchronization
 /// See docs/internals/backups.md#monitoring.
 package final class BackupRun: Sendable {
     private static let renewalSeconds = 2
-    /// The time that `confirmLease` leaves its caller before another backup can be admitted.
+    /// The minimum time between the return of `confirmLease` and the admission of another backup.
     private static let leaseMargin = Duration.seconds(7)
     /// Long enough for the lease of a killed backup to expire.
     private static let admissionWaitMax = Duration.milliseconds(BackupNotice.leaseMilliseconds) + .seconds(5)
     private static let majorityWaitMax = Duration.seconds(5)
     /// How long an interrupted backup gets to close its cut.
     private static let cleanupWaitMax = Duration.seconds(1)
-    /// How often a result is sent if no node takes it.
+    /// The maximum number of attempts to report a result while no node accepts it.
     private static let reportsMax = 3
 
     private let id = UInt64.random(in: 0...UInt64.max)
@@ -176,7 +176,7 @@ package final class BackupRun: Sendable {
                     + "all nodes; upgrade it, or back up to a directory")
         }
         var request = self.notice(.reserve)
-        // The limit also applies if this run is refused because another one hangs.
+        // The maximum age must take effect even if this run is refused because another run hangs.
         request.maxAgeMilliseconds = maxAgeMilliseconds
         var hasSaidWaiting = false
         while true {
@@ -204,7 +204,7 @@ package final class BackupRun: Sendable {
                     "another backup holds the lease on \(self.name); if it was interrupted, the lease expires within "
                         + "\(BackupNotice.leaseMilliseconds / 1_000) seconds")
             }
-            // Two runs that have split the votes must not keep colliding.
+            // The random delay keeps two runs that split the votes from colliding again.
             try await Task.sleep(for: .milliseconds(Int.random(in: 200...600)))
         }
     }
@@ -217,7 +217,7 @@ package final class BackupRun: Sendable {
     private func reportRunning(_ notice: BackupNotice) async -> [MemberAnswer<BackupNotice.Answer>] {
         let requested = self.elapsed
         var notice = notice
-        // A lease that has ended is of no use to this run, and must not keep the next one out.
+        // An expired lease is not renewed: this run cannot use it, and it would block the next run.
         notice.renewsLease = self.term.withLock { ($0?.remaining(at: requested) ?? .zero) > .zero }
         let answers = await self.audience.ask(notice)
         if notice.renewsLease, self.audience.votes(in: answers).isGranted {
@@ -269,7 +269,7 @@ package final class BackupRun: Sendable {
         var notice = self.notice(.failed)
         notice.maxAgeMilliseconds = maxAgeMilliseconds
         notice.elapsedMilliseconds = Self.milliseconds(in: self.elapsed)
-        // The error may quote a part of the destination that its name leaves out.
+        // The error may quote a part of the destination that `name` omits, so it is sent only if they match.
         if self.name == self.path {
             notice.reason = BackupNotice.printable("\(error)", bytesMax: BackupNotice.reasonBytesMax)
         }

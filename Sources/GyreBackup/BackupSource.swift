@@ -11,7 +11,8 @@ protocol BackupSource: Sendable {
     func ask(_ question: ExchangeQuestion, about partition: Int, at owner: NodeID) async throws(GyreError)
         -> ExchangeAnswer
 
-    /// The records of a partition that may be in no owner's replica: hints, and the prepared records of committed
-    /// transactions. Each key is passed once, as a whole record. They must be merged after the owners' records.
+    /// Passes `take` the records of a partition that may be missing from every owner's replica: hints, and the prepared
+    /// records of committed transactions. Each key is passed once, as a whole record. These records must be merged
+    /// after the owners' records.
     func forEachAddition(in partition: Int, _ take: ([NamedRecord]) async throws -> Void) async throws
 }

@@ -7,10 +7,10 @@ import NIOCore
 protocol BackupStore: Sendable {
     /// The path or URL, for messages.
     var path: String { get }
-    /// Whether reading is cheap enough that a backup reads back what it has written.
+    /// Whether reading is cheap enough for a backup to verify its files by reading them back.
     var isLocal: Bool { get }
 
-    /// Prepares the store for a backup. Other writers are excluded until the result, if there is one, is released.
+    /// Prepares the store for a backup. If a lock is returned, it excludes other writers until it is released.
     func openForWriting() throws(BackupError) -> DirectoryLock?
 
     /// Fails if the directory or the prefix does not exist.
@@ -42,7 +42,7 @@ protocol BackupStore: Sendable {
     func removeFolder(_ folder: String) throws(BackupError)
 }
 
-/// Changes when a file is replaced with other bytes: XXH3 of an S3 object's ETag. Never 0.
+/// A value that changes when a file's contents are replaced: the XXH3 of an S3 object's ETag. Never 0.
 struct FileTag: Hashable, Sendable {
     let rawValue: UInt64
 
@@ -63,10 +63,10 @@ struct StoredFile {
     var tag: FileTag?
 }
 
-/// An entry at the top of a store.
+/// A top-level entry of a store.
 struct BackupFolder {
     let name: String
-    /// The names of its files, if the listing of the store has shown them.
+    /// The names of the folder's files, if the store's listing included them.
     var files: Set<String>?
 }
 

@@ -3,19 +3,19 @@ import GyreCausality
 import GyreReports
 import NIOCore
 
-/// Checks backups. It remembers what has passed, because backups share their files.
+/// Verifies backups. Backups share files, so it remembers which files have passed and does not check them again.
 package struct BackupVerifier {
     /// The data files whose hashes have passed.
     private var hashed: Set<String> = []
-    /// The shared data files whose records have passed. A later backup uses no other records of a file than an earlier one.
+    /// The shared data files whose records have passed. A later backup uses only records of a file that the earlier
+    /// backup also used.
     private var checked: Set<String> = []
     /// The number of keys in each separate index that has passed.
     private var separateKeys: [String: UInt64] = [:]
 
-    /// Has checked nothing yet.
     package init() {}
 
-    /// Checks all that a restore reads, and the hash of every file.
+    /// Checks everything that a restore reads, and the hash of every file.
     package mutating func verify(_ backup: StoredBackup) throws(BackupError) {
         let destination = backup.destination
         let present = try destination.dataFiles()
@@ -33,7 +33,7 @@ package struct BackupVerifier {
         try self.checkKeys(of: backup, hashingSeparateFilesOf: present)
     }
 
-    /// Checks the indexes and the records, which is all that a restore reads of the data files.
+    /// Checks the indexes and the records, which are the only parts of the data files that a restore reads.
     static func checkKeys(of backup: StoredBackup) throws(BackupError) {
         var verifier = BackupVerifier()
         try verifier.checkKeys(of: backup, hashingSeparateFilesOf: nil)
@@ -57,7 +57,7 @@ package struct BackupVerifier {
             }
             for number in partitions {
                 guard let partition = try scan.next() else { break }
-                // The hash does not vouch for the records, which early versions copied from file to file without checking them.
+                // A valid hash does not prove valid records: early versions copied records between files unchecked.
                 for file in partition.index.files.values {
                     guard let bytes = present?[file.name]?.bytes else { continue }
                     try self.checkHash(of: Manifest.File(name: file.name, bytes: bytes), in: backup.destination)

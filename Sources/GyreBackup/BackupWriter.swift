@@ -2,10 +2,11 @@ import GyreBase
 import NIOCore
 import Synchronization
 
-/// Writes the data files of one backup, which all partitions share. Safe from any thread.
+/// Writes the data files of one backup, which all partitions share. Thread-safe.
 ///
-/// A file is collected in memory, and is stored by the call that fills it. That call blocks while others fill the next file, so at most
-/// one file per caller is in flight. From time to time the writer stores a checkpoint, from which an interrupted backup resumes.
+/// A file is buffered in memory, and is stored by the call that fills it. That call blocks while other callers fill the
+/// next file, so at most one file per caller is in flight. The writer periodically stores a checkpoint, from which an
+/// interrupted backup resumes.
 final class BackupWriter: Sendable {
     /// The size at which a data file is closed.
     static let standardFileBytes = 32 << 20
@@ -51,7 +52,7 @@ final class BackupWriter: Sendable {
             return file
         }
 
-        /// Enters the partitions whose files are all stored in the manifest, and returns it.
+        /// Adds each partition whose files are all stored to the manifest, and returns the manifest.
         mutating func settledManifest() -> Manifest {
             let files = self.manifest.files
             for (partition, summary) in self.summaries where summary.usedBytes.keys.allSatisfy({ files[$0] != nil }) {
@@ -90,7 +91,7 @@ final class BackupWriter: Sendable {
 
     // MARK: - Adding
 
-    /// Appends records, next to each other, and returns their places.
+    /// Appends records contiguously, and returns their locations.
     func add(_ records: [ByteBuffer]) throws(BackupError) -> [RecordPlace] {
         guard !records.isEmpty else { return [] }
         let places = self.state.withLock { $0.append(records, to: .records) }
@@ -106,7 +107,7 @@ final class BackupWriter: Sendable {
         if try self.store(.keys, ifAtLeast: self.fileBytes) { try self.checkpointIfDue() }
     }
 
-    /// Uses an index that a data file already has.
+    /// Reuses an index that is already in a data file.
     func keep(_ index: PartitionIndex, at place: Manifest.Index) {
         let summary = PartitionSummary(of: index, at: place)
         let buckets = index.buckets
@@ -143,7 +144,7 @@ final class BackupWriter: Sendable {
 
     // MARK: - Storing
 
-    /// Stores all open files, and returns the manifest of all that was added. No other call may be in progress.
+    /// Stores all open files, and returns the manifest of everything added so far. No other call may be in progress.
     func flush() throws(BackupError) -> Manifest {
         for kind in DataFileKind.allCases { try self.store(kind, ifAtLeast: 0) }
         return self.state.withLock { $0.settledManifest() }
@@ -175,7 +176,8 @@ final class BackupWriter: Sendable {
         try self.storeCheckpoint()
     }
 
-    /// Each checkpoint costs a small file of indexes, so the intervals grow with the backup. At most a fifth of the work is lost.
+    /// Each checkpoint costs a small index file, so the interval grows with the backup. An interruption loses at most a
+    /// fifth of the work.
     private func checkpointIfDue() throws(BackupError) {
         let isDue = self.state.withLock { state in
             state.writtenBytes - state.writtenBytesAtCheckpoint >= state.writtenBytesAtCheckpoint / 4
@@ -195,7 +197,7 @@ final class BackupWriter: Sendable {
         }
     }
 
-    /// Stores the open file of a kind if it has at least so many bytes, and returns whether it did.
+    /// Stores the open file of `kind` if it has at least `bytes` bytes. Returns whether it was stored.
     @discardableResult
     private func store(_ kind: DataFileKind, ifAtLeast bytes: Int) throws(BackupError) -> Bool {
         guard let file = self.state.withLock({ $0.close(kind, ifAtLeast: bytes) }) else { return false }

@@ -3,9 +3,10 @@ import GyreClient
 import GyreMessages
 import NIOCore
 
-/// Gives buckets the properties that they have in a backup, unless somebody has given them others.
+/// Restores the bucket properties of a backup, except where they have been set differently in the cluster.
 ///
-/// Properties have no date. So they are replaced only where they were never set, or where a note proves that a restore has set them.
+/// Properties have no timestamp. They are therefore replaced only if they were never set, or if a restore note proves
+/// that a restore set them.
 struct BucketRestore {
     let job: RestoreJob
 
@@ -39,7 +40,7 @@ struct BucketRestore {
                 if !self.job.options.isDry { try await self.job.requests.set(record.properties, of: record.name) }
                 report.setBuckets.append(record.name.bytes)
             } catch let error as GyreError where !error.isTemporary {
-                // A quorum that this cluster is too small for, or a user without admin on the bucket.
+                // For example, the cluster is too small for a quorum, or the user lacks admin on the bucket.
                 report.failures.add(propertiesOf: record.name.bytes, error)
             }
         }

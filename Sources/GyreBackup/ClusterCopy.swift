@@ -10,9 +10,9 @@ import GyreReports
 struct ClusterCopy: Sendable {
     private static let cutsMax = 3
     private static let livePassesMax = 10
-    /// How long a change of the ring is waited for.
+    /// The maximum time to wait for a ring change to finish.
     private static let ringWaitMax = Duration.seconds(600)
-    /// How long hints for nodes that are up are waited for, without a cut.
+    /// The maximum time to wait for the delivery of hints to running nodes, if there is no cut.
     private static let hintsWaitMax = Duration.seconds(30)
 
     /// A backup whose data files are stored.
@@ -31,7 +31,8 @@ struct ClusterCopy: Sendable {
     let base: Manifest
     let meter: any BackupMeter
 
-    /// `status` has the time at which the backup begins. If this fails because a data file is damaged, the checkpoint no longer uses that file.
+    /// Copies the keys. `status` supplies the start time of the backup. If the copy fails because a data file is
+    /// damaged, that file is dropped from the checkpoint.
     func run(_ status: ClusterStatus) async throws -> Result {
         var receipt = BackupReceipt(
             backup: BackupNames.backup(at: status.clock), cluster: status.reports[0].cluster, nodes: status.nodeNames,
@@ -86,7 +87,8 @@ struct ClusterCopy: Sendable {
 
     // MARK: - With a cut
 
-    /// A view ends with its node's process. If lost views spoil a cut, as in a rolling restart, the copy continues from a new one.
+    /// A view is lost when its node's process ends. If lost views invalidate a cut, as in a rolling restart, the copy
+    /// continues from a new cut.
     private func copyCut(to writer: BackupWriter, _ status: ClusterStatus, _ result: inout Result) async throws {
         for number in 1...Self.cutsMax {
             let cut = try await CutSource.take(self.client, self.meter)
@@ -132,7 +134,7 @@ struct ClusterCopy: Sendable {
         -> String?
     {
         var caveats = cut.caveat.map { [$0] } ?? []
-        // The cut judges only the failures that it knows of.
+        // The cut's own caveat covers only the failures that the cut knows of.
         let unknown = outcome.silent.subtracting(cut.absent)
         if !unknown.isEmpty {
             caveats.append("some partitions could not be read from \(pass.names(of: unknown).joined(separator: ", "))")
@@ -145,7 +147,8 @@ struct ClusterCopy: Sendable {
 
     // MARK: - Without a cut
 
-    /// After a ring change, owners may have removed what others took over, so all partitions are compared once more.
+    /// Copies from the live stores. The pass is repeated after a ring change, because former owners may have deleted
+    /// the partitions that they handed over.
     private func copyLiveStores(to writer: BackupWriter, _ first: ClusterStatus, _ result: inout Result) async throws {
         let old = first.members.filter { $0.state != .removed && $0.format < .backupCuts }.map(\.name)
         result.caveat =
@@ -174,8 +177,8 @@ struct ClusterCopy: Sendable {
 
     // MARK: - Waiting
 
-    /// The cluster at a moment when its ring does not change. Without a cut, this also waits until the nodes that are up have received
-    /// their hints.
+    /// Returns the cluster status once no ring change is in progress. Without a cut, this also waits until the running
+    /// nodes have received their hints.
     func calmStatus() async throws -> ClusterStatus {
         let start = ContinuousClock.now
         var last = ""

@@ -2,16 +2,17 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// Rewrites the data files of a backup that are mostly outdated, and its small files once there are many.
+/// Rewrites the data files of a backup that are mostly outdated, and its small files if there are many.
 ///
-/// The space of outdated records is then freed with the older backups, and a restore never has to read very many files.
+/// The space of outdated records is then freed when the older backups are removed, and the number of files that a
+/// restore reads stays limited.
 struct Compaction {
-    /// The most small files of each kind that a backup keeps. A file is small below a quarter of the usual size.
+    /// The maximum number of small files of each kind. A file is small if it is below a quarter of the usual size.
     static let smallFilesMax = 16
 
     let writer: BackupWriter
 
-    /// Records come first, because moving them replaces indexes.
+    /// Records are rewritten first, because moving them also replaces indexes.
     func run() throws(BackupError) {
         try self.rewriteRecords()
         try self.rewriteIndexes()

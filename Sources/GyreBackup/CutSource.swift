@@ -11,7 +11,7 @@ final class CutSource: BackupSource {
     private static let requestTimeout = Duration.seconds(30)
     /// For how long a request is repeated after errors that may be transient.
     private static let repeatPeriod = Duration.seconds(10)
-    /// An attempt takes at most 5 s on its coordinator.
+    /// The timeout of one attempt to take a cut. An attempt takes at most 5 s on its coordinator.
     private static let attemptTimeout = Duration.seconds(8)
     /// The timeout of the requests that do not need the disk.
     private static let shortTimeout = Duration.seconds(2)
@@ -201,7 +201,8 @@ final class CutSource: BackupSource {
         }
     }
 
-    /// A view outlasts connections, so a request is repeated if a connection breaks, or a relaying node gives up on it.
+    /// A view survives the loss of a connection, so a request is retried if a connection breaks or a relaying node
+    /// gives up on it.
     private func askRepeatedly(_ request: CutRequest, at node: NodeID) async throws(GyreError) -> CutResponse {
         let deadline = ContinuousClock.now + Self.repeatPeriod
         while true {
@@ -231,7 +232,7 @@ final class CutSource: BackupSource {
         }
     }
 
-    /// Closes the views, also if the task is cancelled.
+    /// Closes the views, even if the task is cancelled.
     func close() async {
         await Task { await self.send(.close, to: self.report.views) }.value
     }
@@ -240,7 +241,7 @@ final class CutSource: BackupSource {
         await withTaskGroup(of: Void.self) { group in
             for view in views {
                 group.addTask {
-                    // A lost view is noticed by the next read, and a view that stays open is closed when it is idle.
+                    // Errors are ignored: the next read detects a lost view, and nodes close idle views.
                     _ = try? await self.client.cut(
                         .view(view.number, question), at: view.node, timeout: Self.shortTimeout)
                 }

@@ -9,7 +9,7 @@ struct DirectoryStore: BackupStore {
     let path: String
     let isLocal = true
 
-    /// Names a directory, which need not exist yet.
+    /// The directory does not need to exist yet.
     init(_ path: String) {
         var path = path
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
@@ -28,7 +28,7 @@ struct DirectoryStore: BackupStore {
     /// The enclosing directory and the name of the backup, if this directory is the folder of one backup.
     var enclosing: (store: DirectoryStore, backup: String)? {
         guard access("\(self.path)/\(BackupNames.receipt)", F_OK) == 0 else { return nil }
-        // The path as it was typed comes first, because a link among the backups may lead to a folder without files beside it.
+        // Try the path as typed first, because a symlinked backup may resolve to a place without a `files` folder.
         let places = [self.path, self.absolutePath].compactMap { path -> (store: DirectoryStore, backup: String)? in
             guard let name = path.split(separator: "/").last, name != ".", name != ".." else { return nil }
             let parent = String(path.dropLast(name.count))
@@ -69,7 +69,7 @@ struct DirectoryStore: BackupStore {
     func has(_ name: String, in folder: String) throws(BackupError) -> Bool {
         let path = "\(self.path)/\(folder)"
         if access("\(path)/\(name)", F_OK) == 0 { return true }
-        // A link that leads nowhere may lead to a backup on a disk that is not mounted.
+        // A dangling symbolic link may point to a backup on a disk that is not mounted.
         guard errno == ENOTDIR || (errno == ENOENT && (!BackupNames.isBackup(folder) || access(path, F_OK) == 0)) else {
             throw BackupError("open", path)
         }
@@ -125,7 +125,7 @@ struct DirectoryStore: BackupStore {
     func removeFolder(_ folder: String) throws(BackupError) {
         let path = "\(self.path)/\(folder)"
         try Self.sync(path)
-        // Files that another program has put there stay, and so does the directory.
+        // If another program has put files there, they and the directory are kept.
         guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("remove the directory", path) }
     }
 

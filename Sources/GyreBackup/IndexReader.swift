@@ -18,7 +18,8 @@ enum BackupLayout: Sendable {
     var manifest: Manifest? { if case .shared(let manifest) = self { manifest } else { nil } }
 }
 
-/// Reads and verifies the indexes of some partitions, one after another. It reads ahead, so that many indexes take one request.
+/// Reads and verifies the indexes of the given partitions in order. It reads ahead, so that one request fetches many
+/// indexes.
 struct IndexReader {
     private static let readAheadBytes = 8 << 20
 
@@ -28,7 +29,7 @@ struct IndexReader {
     /// The encoded indexes that were read ahead, by partition.
     private var fetched: [Int: ByteBuffer] = [:]
 
-    /// `partitions` is nil for all.
+    /// If `partitions` is nil, all partitions are read.
     init(_ destination: BackupDestination, _ layout: BackupLayout, partitions: [Int]? = nil) {
         self.destination = destination
         self.layout = layout

@@ -3,23 +3,22 @@ import GyreCausality
 import GyreMessages
 package import NIOCore
 
-/// Which keys of a backup are meant; all of them unless something is set. Pure value.
+/// Selects keys of a backup. By default, all keys are selected.
 package struct KeySelection: Sendable {
-    /// Only keys of this bucket.
+    /// If set, only keys in this bucket are selected.
     package var bucket: ByteBuffer?
-    /// Only these keys, and those that begin with one of `prefixes`.
+    /// Exact keys to select. If this or `prefixes` is not empty, a key must match one of the two.
     package var keys: Set<ByteBuffer>
-    /// See `keys`.
+    /// Key prefixes to select, in addition to `keys`.
     package var prefixes: [ByteBuffer]
 
-    /// Joins the parts.
     package init(bucket: String? = nil, keys: [ByteBuffer] = [], prefixes: [String] = []) {
         self.bucket = bucket.map { ByteBuffer(string: $0) }
         self.keys = Set(keys)
         self.prefixes = prefixes.map { ByteBuffer(string: $0) }
     }
 
-    /// Whether it leaves out keys of a bucket.
+    /// Whether the selection names keys or prefixes, as opposed to whole buckets.
     var namesKeys: Bool { !self.keys.isEmpty || !self.prefixes.isEmpty }
 
     func has(bucket: ByteBuffer) -> Bool { self.bucket.map { $0 == bucket } ?? true }
@@ -33,12 +32,12 @@ package struct KeySelection: Sendable {
     }
 }
 
-/// A backup has nothing of what was asked for, in words for a person.
+/// The error for a backup that does not contain the requested keys or bucket.
 package struct NotInBackup: Error, CustomStringConvertible {
     package let description: String
 }
 
-/// Some of many names for a sentence, sorted: `a, b and 3 more`.
+/// Formats names as a sorted list for a message, and shortens a long list: `a, b and 3 more`.
 package func someOf(_ names: some Sequence<String>) -> String {
     let (all, shown) = (names.sorted(), 12)
     return all.prefix(shown).joined(separator: ", ") + (all.count > shown ? " and \(all.count - shown) more" : "")

@@ -1,8 +1,8 @@
 import GyreInquiries
 
-/// What the nodes answered to one request for the lease of a destination. Pure value.
+/// The nodes' responses to one request for the lease on a destination.
 struct LeaseVotes: Sendable {
-    /// The nodes whose answers count, whether or not they answered.
+    /// The number of voting nodes, including those that did not respond.
     var voters = 0
     var grants = 0
     /// For each refusal, the time until the other lease expires on that node.
@@ -22,14 +22,14 @@ struct LeaseVotes: Sendable {
     }
 }
 
-/// How long a run can prove that it holds its lease. Times are measured from the start of the run. Pure value.
+/// The period for which a run can prove that it holds its lease. Times are measured from the start of the run.
 struct LeaseTerm: Sendable {
     /// Shorter than on the nodes, because their clocks may run faster.
     static let length = Duration.milliseconds(BackupNotice.leaseMilliseconds) - .seconds(1)
 
     private var end: Duration
 
-    /// A lease that a majority has granted in response to a request that was sent at that time.
+    /// Starts the term of a lease that a majority granted. `requested` is the time at which the request was sent.
     init(requested: Duration) { self.end = requested + Self.length }
 
     /// Extends the term. A term that has ended stays ended, because another backup may have run in the meantime.

@@ -28,6 +28,6 @@ struct LiveSource: BackupSource {
         try await self.client.compare(partition, question, at: owner, timeout: Self.requestTimeout)
     }
 
-    /// Live stores do not show their hints. The backup waits for hinted handoff instead.
+    /// Live stores do not expose their hints. The backup waits for hinted handoff instead.
     func forEachAddition(in partition: Int, _ take: ([NamedRecord]) async throws -> Void) async throws {}
 }

@@ -2,20 +2,21 @@ package import GyreBase
 package import GyreClient
 package import NIOCore
 
-/// The keys and buckets that a restore or an import could not write. Pure value.
+/// The keys and buckets that a restore or an import could not write.
 package struct LoadFailures: Sendable {
-    /// The most keys in `keys`.
+    /// The maximum length of `keys`.
     package static let keysMax = 100_000
-    /// Once this many keys have failed for a temporary reason, each after all its retries, the cluster itself is failing.
+    /// When this many keys have failed with a temporary error despite retries, the cluster itself is assumed to be
+    /// failing.
     static let temporaryMax = 16
 
-    /// A key that the cluster did not take.
+    /// A key that the cluster rejected.
     package struct Key: Sendable {
         package let name: ObjectName
         package let error: GyreError
     }
 
-    /// A bucket that takes no writes, or whose properties could not be set.
+    /// A bucket that is read-only, or whose properties could not be set.
     package struct Bucket: Sendable {
         package let name: ByteBuffer
         package let error: GyreError
@@ -23,7 +24,7 @@ package struct LoadFailures: Sendable {
         package var keyCount: UInt64
     }
 
-    /// The keys that failed for a reason of their own.
+    /// The keys that failed individually, rather than because of their bucket.
     package private(set) var keys: [Key] = []
     /// The buckets, in the order in which they failed.
     package private(set) var buckets: [Bucket] = []
@@ -31,14 +32,13 @@ package struct LoadFailures: Sendable {
     package private(set) var keyCount: UInt64 = 0
     private var temporaryCount = 0
 
-    /// No failures.
     package init() {}
 
     /// Whether nothing has failed.
     package var isEmpty: Bool { self.keyCount == 0 && self.buckets.isEmpty }
     /// Whether running the command again may succeed without any other change.
     package var hasTemporary: Bool { self.temporaryCount > 0 }
-    /// How many keys failed for a reason of their own and did not fit into `keys`.
+    /// The number of keys that failed individually and did not fit into `keys`.
     package var unlistedCount: UInt64 {
         self.keyCount - UInt64(self.keys.count) - self.buckets.reduce(0) { $0 + $1.keyCount }
     }

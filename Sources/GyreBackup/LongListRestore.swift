@@ -6,7 +6,8 @@ import GyreMessages
 import NIOCore
 
 extension RestoreJob {
-    /// Stores these segments of a list, and then lets `head` write it. Returns how many of them the backup lacks.
+    /// Restores the given segments of a list, and then calls `head` to write the list's head. Returns how many of the
+    /// segments are missing from the backup.
     func restore(_ segments: [SegmentID], of name: ObjectName, head: () async throws -> Void) async throws -> Int {
         guard !segments.isEmpty else {
             try await head()
@@ -38,7 +39,8 @@ extension RestoreJob {
         return lacking
     }
 
-    /// A list that stays as it is gets back the segments that the cluster has lost. Returns how many of them the backup lacks too.
+    /// Restores the segments that the cluster has lost of an existing list. Returns how many of them are also missing
+    /// from the backup.
     func mend(_ found: Siblings, of name: ObjectName) async throws -> Int {
         var lost: [SegmentID] = []
         for id in self.options.isDry ? [] : found.versions.segments {

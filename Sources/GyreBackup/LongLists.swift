@@ -9,14 +9,14 @@ import NIOCore
 
 /// The long lists and the segments in a backup that is being written.
 struct LongLists {
-    /// How often a list may be found to have dropped a segment before the backup gives up.
+    /// The maximum number of segments that a list may drop during the copy before the backup fails.
     private static let consumedSegmentsMax = 100
 
     private let writer: BackupWriter
     private let now: WallTime
     private var heads: [ObjectName: [SegmentID]] = [:]
     private var segments: Set<SegmentID>
-    /// The objects that were fetched again, by partition. Nil stands for one that no longer exists.
+    /// The objects that were fetched again, by partition. Nil means that the object no longer exists.
     private var amendments: [Int: [ObjectName: KeptObject?]] = [:]
 
     /// Reads the heads of the lists that the writer has.
@@ -49,9 +49,11 @@ struct LongLists {
 
     // MARK: - Without a cut
 
-    /// Fetches the missing segments from live stores, or the list again if it has dropped them. Returns how many records were fetched.
+    /// Fetches missing segments from the live stores. If a list has dropped a segment, its head is fetched again
+    /// instead. Returns the number of records fetched.
     ///
-    /// Live partitions are copied one after another, so a list may refer to segments that were added later or removed earlier.
+    /// Live partitions are copied one after another, so a list may refer to segments that did not exist when their
+    /// partition was copied.
     mutating func complete(from client: GyreClient) async throws -> UInt64 {
         let shape = try MerkleShape(partitionCount: self.writer.summaries.count)
         for name in self.heads.keys.sorted() {

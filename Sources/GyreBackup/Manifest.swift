@@ -7,7 +7,7 @@ struct Manifest: Hashable, Sendable {
     /// "GYRM".
     private static let magic: UInt32 = 0x4759_524D
     private static let version: UInt8 = 1
-    /// The most buckets that a manifest lists.
+    /// The maximum number of buckets that a manifest lists.
     static let bucketsMax = 4_096
 
     struct File: Hashable, Sendable {
@@ -40,7 +40,7 @@ struct Manifest: Hashable, Sendable {
     var nextFile = 1
     /// The buckets that have keys, so that a key can be found without reading all indexes; nil if there are more than `bucketsMax`.
     var buckets: Set<ByteBuffer>?
-    /// One for each partition. Only a checkpoint may lack some.
+    /// The location of each partition's index. An entry may be nil only in a checkpoint.
     var indexes: [Index?]
 
     /// A manifest without files.
@@ -98,7 +98,7 @@ struct Manifest: Hashable, Sendable {
         return bytes
     }
 
-    /// Reads what `encoded` is.
+    /// Decodes the format that `encoded` produces.
     init(decoding buffer: ByteBuffer) throws(DecodeError) {
         var rest = buffer
         guard rest.readableBytes >= 8, let body = rest.readSlice(length: rest.readableBytes - 8) else {

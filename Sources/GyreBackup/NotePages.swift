@@ -4,15 +4,15 @@ import GyreClient
 import GyreMessages
 import NIOCore
 
-/// The notes that a cluster has about one partition of a backup, and the pages that they stand on.
+/// The restore notes that a cluster stores for one partition of a backup, and the pages that contain them.
 struct NotePages: Sendable {
     private let requests: RestoreRequests
     private let partition: Int
-    /// As they were read; nil for one with siblings.
+    /// The encoded pages as they were read. A page with siblings is nil.
     private var pages: [ByteBuffer?] = []
     private(set) var notes: Set<RestoreNote> = []
 
-    /// Reads them.
+    /// Reads the pages from the cluster.
     init(_ requests: RestoreRequests, partition: Int) async throws {
         self.requests = requests
         self.partition = partition
@@ -35,7 +35,7 @@ struct NotePages: Sendable {
         }
     }
 
-    /// Writes the pages that differ. A note never becomes untrue, so any mix of old and new pages is safe.
+    /// Writes the pages that have changed. A note never becomes false, so any mix of old and new pages is safe.
     func write(_ notes: some Sequence<RestoreNote>) async throws {
         let (pages, old) = (RestoreNote.pages(of: notes), self.pages)
         let changed = (0..<max(pages.count, old.count)).filter { page in

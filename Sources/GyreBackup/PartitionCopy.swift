@@ -6,11 +6,11 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Brings what a backup holds of one partition up to what its owners hold.
+/// Updates one partition of a backup to match the replicas of its owners. Not thread-safe.
 ///
-/// Each owner is asked in turn for the sums of its hash tree, and only the leaves that differ from what is known by then are listed. So a
-/// partition that has not changed costs one small question an owner, and the second owner of one that is in sync as well. What an earlier
-/// backup had is taken over where the digests are equal. Not `Sendable`; one owner.
+/// The copy compares its Merkle tree with each owner's tree in turn, and lists only the leaves that differ. An
+/// unchanged partition therefore costs one small request per owner, and so does each further owner that is in sync with
+/// the first. Records of the earlier backup are reused if their digests match.
 final class PartitionCopy {
     private static let recordsMax = 256
 
@@ -20,26 +20,27 @@ final class PartitionCopy {
     private let salt: MerkleSalt
     private let earlier: PartitionIndex
 
-    /// What the earlier backup had in files that are still intact, by name.
+    /// The objects of the earlier backup whose files are still intact, by name.
     private var known: [ObjectName: KeptObject] = [:]
-    /// What the owners hold, as far as they were asked. The objects in `staged` have no place yet.
+    /// The merged objects of the owners asked so far. The objects in `staged` have no location yet.
     private var stored: [ObjectName: KeptObject] = [:]
-    /// The sums of `stored`.
+    /// The Merkle tree over `stored`.
     private var tree = MerkleTree()
-    /// Whether an owner has told all that it holds. Until then, `stored` may have what only the earlier backup had.
+    /// Whether at least one owner has been read completely. Until then, `stored` may contain objects that exist only in
+    /// the earlier backup.
     private var isSettled = false
     /// New records that the writer does not have yet.
     private var staged: [ObjectName: ByteBuffer] = [:]
     /// The names in `staged` in the order of their arrival, including replaced ones.
     private var stagedNames: [ObjectName] = []
     private var stagedBytes = 0
-    /// Each bucket once, however many keys it has.
+    /// Interned bucket names, so that all keys of a bucket share one buffer.
     private var buckets: Set<ByteBuffer> = []
 
     /// The number of records that were fetched.
     private(set) var fetched: UInt64 = 0
 
-    /// Begins with the index that an earlier backup has of the partition, which may be empty.
+    /// Starts from the partition's index in an earlier backup, which may be empty.
     init(
         _ earlier: PartitionIndex, from source: any BackupSource, to writer: BackupWriter, shape: MerkleShape,
         salt: MerkleSalt
@@ -57,7 +58,7 @@ final class PartitionCopy {
 
     private var partition: Int { self.earlier.partition }
 
-    /// Takes in what `owner` holds.
+    /// Merges the replica of `owner` into the copy.
     func take(from owner: NodeID) async throws {
         let differing = try await self.differingLeaves(of: owner)
         if !self.isSettled, !differing.isEmpty {
@@ -65,7 +66,7 @@ final class PartitionCopy {
             for name in self.stored.keys where replaced.contains(self.shape.leaf(of: name.token)) { self.remove(name) }
         }
         for leaves in differing.runs {
-            // One pass over the disk where most is wanted, else only what has changed.
+            // If nothing is known yet, fetch all records in one disk pass. Otherwise fetch only the changes.
             if leaves.contains(where: { self.tree.leaf($0) != 0 }) || !self.known.isEmpty {
                 try await self.takeChanges(in: leaves, from: owner)
             } else {
@@ -75,13 +76,14 @@ final class PartitionCopy {
         self.isSettled = true
     }
 
-    /// Takes in the hints and prepared records of the source.
+    /// Merges the source's hints and prepared records into the copy.
     func takeAdditions() async throws {
         precondition(self.isSettled, "the first owner would replace the additions")
         try await self.source.forEachAddition(in: self.partition) { try self.merge($0) }
     }
 
-    /// Gives the writer the index, and returns the number of keys. `place` locates the earlier index, which is kept if nothing has changed.
+    /// Passes the index to the writer, and returns the number of keys. `place` locates the earlier index, which is
+    /// reused if nothing has changed.
     func finish(earlierAt place: Manifest.Index?) throws(BackupError) -> UInt64 {
         try self.writeStaged()
         if let place, self.known.count == self.earlier.objects.count, self.stored == self.known {
@@ -180,15 +182,15 @@ final class PartitionCopy {
             guard case .records(let records) = try await self.ask(.records(names), owner), !records.isEmpty else {
                 throw BackupError.unexpectedResponse
             }
-            // An empty record is one that a live store has dropped since, or that the node cannot read. A cut keeps track of the latter.
+            // An empty record was dropped by a live store meanwhile, or is unreadable. A cut tracks unreadable records.
             try self.merge(records.filter { $0.record.readableBytes > 0 })
             rest = rest.dropFirst(records.count)
         }
     }
 
-    // MARK: - What is held
+    // MARK: - Merging records
 
-    /// Merges records of different objects with what is held of them, tombstones included.
+    /// Merges records, including tombstones, into `stored`. Each entry must be for a different object.
     private func merge(_ entries: [NamedRecord]) throws {
         self.fetched += UInt64(entries.count)
         var incoming: [(entry: NamedRecord, siblings: Siblings, object: KeptObject)] = []
@@ -256,7 +258,7 @@ final class PartitionCopy {
             self.shape.leaf(of: name.token), old: self.salt.element(name.token, digest: old.digest), new: 0)
     }
 
-    /// The name in memory of its own: one that came with an answer keeps all of the answer alive.
+    /// Copies the name into its own buffer, because a slice of a response would retain the whole response.
     private func kept(_ name: ObjectName) -> ObjectName {
         let bucket = self.buckets.firstIndex(of: name.bucket).map { self.buckets[$0] } ?? self.addBucket(name.bucket)
         return (try? ObjectName(bucket: bucket, key: ByteBuffer(bytes: name.key.readableBytesView))) ?? name
@@ -268,7 +270,7 @@ final class PartitionCopy {
 }
 
 extension [Int] {
-    /// Neighbours together; the numbers ascend.
+    /// Groups consecutive numbers into ranges. The array must be in ascending order.
     fileprivate var runs: [Range<Int>] {
         var runs: [Range<Int>] = []
         for number in self {

@@ -25,7 +25,7 @@ struct RecordPlace: Hashable, Comparable, Sendable {
         out.writeVarint(UInt64(self.length))
     }
 
-    /// Reads what `encode` wrote, or a single 0, which stands for no place.
+    /// Decodes what `encode` wrote. A single 0 decodes as nil.
     static func decode(from reader: inout ByteReader) throws(DecodeError) -> RecordPlace? {
         let file = try reader.readVarint()
         guard file > 0 else { return nil }
@@ -38,7 +38,7 @@ struct RecordPlace: Hashable, Comparable, Sendable {
     }
 }
 
-/// An object of a partition as a backup knows it.
+/// The entry for one object in a partition index.
 struct KeptObject: Hashable, Sendable {
     enum Kind: UInt8 {
         /// Only the digest is kept: a page of restore notes, or a deleted object in formats 1 to 6.
@@ -74,18 +74,20 @@ extension KeptObject {
     }
 }
 
-/// What one partition held: each object with the digest and the place of its record. docs/internals/storage-format.md specifies the bytes.
+/// The index of one partition, which lists each object with the digest and location of its record.
+/// docs/internals/storage-format.md specifies the bytes.
 struct PartitionIndex: Sendable {
     /// "GYRB".
     private static let magic: UInt32 = 0x4759_5242
     private static let version: UInt8 = 4
-    /// The versions of backup formats 1 to 6, in which each index has its own file. They all have the same layout.
+    /// The index versions used by backup formats 1 to 6, in which each index has its own file. They all have the same
+    /// layout.
     private static let separateVersions: ClosedRange<UInt8> = 1...3
     private static let filesMax = 1 << 20
-    /// The fewest bytes of an encoded object.
+    /// The minimum size of an encoded object.
     private static let objectBytesMin = 13
 
-    /// Q of the cluster.
+    /// The number of partitions in the cluster (Q).
     let partitionCount: Int
     let partition: Int
     /// The data files that the places refer to, by number. They are not part of the encoded index, but come from the manifest.
@@ -115,7 +117,7 @@ struct PartitionIndex: Sendable {
         return out.finish()
     }
 
-    /// Reads what `encoded` is.
+    /// Decodes the format that `encoded` produces.
     init(decoding buffer: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(buffer)
         try self.init(header: &reader, versions: Self.version...Self.version)

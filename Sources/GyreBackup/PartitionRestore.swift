@@ -5,8 +5,11 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// Puts one partition of a backup into a cluster: compares its keys, removes what earlier restores have brought and it no longer has, notes what
-/// it is about to write, and writes it. In this order a restore that is killed anywhere leaves no key without its note.
+/// Restores one partition of a backup into a cluster.
+///
+/// It compares the keys, removes those that earlier restores wrote and this backup lacks, writes restore notes for the
+/// keys that it will write, and then writes those keys. This order ensures that an interrupted restore never leaves a
+/// key without its note.
 struct PartitionRestore: Sendable {
     let job: RestoreJob
     /// The records of the keys that the options select.
@@ -15,21 +18,21 @@ struct PartitionRestore: Sendable {
     private var requests: RestoreRequests { self.job.requests }
     private var options: RestoreOptions { self.job.options }
 
-    /// What came of one key, and the fingerprints of what the cluster had and of what the backup has.
+    /// The outcome for one key, with the fingerprints of the cluster's versions (`found`) and the backup's (`wanted`).
     private struct Comparison {
         let name: ObjectName
         let outcome: RestoreReport.Outcome
         var found: [UInt64] = []
         var wanted: [UInt64] = []
-        /// The date of the newer value that it replaces.
+        /// The timestamp of the newer value that the restore replaces.
         var replaced: HybridTime?
     }
 
-    /// What is known of the keys before they are read.
+    /// The information that a pass has about the keys before it reads them.
     private struct Pass {
         let isDry: Bool
         var notes: [ObjectName: [RestoreNote]] = [:]
-        /// What an earlier pass has found as `Comparison.replaced`, and has made notes for.
+        /// The `Comparison.replaced` timestamps from the earlier pass, on which the notes are based.
         var replaced: [ObjectName: HybridTime] = [:]
     }
 
@@ -103,7 +106,7 @@ struct PartitionRestore: Sendable {
         let now = self.job.now
         var wanted = kept.versionsToRestore(at: now, showsOne: self.job.backup.showsOne(in: source.bucket))
         guard !wanted.isEmpty else { return Comparison(name: name, outcome: .expired) }
-        // One step later it has another fingerprint, so that no note of an earlier restore lets a later one remove it.
+        // Advancing the timestamp changes the fingerprint, so old notes cannot let a later restore remove the key.
         if self.options.picksKeys { wanted = wanted.map { $0.dated($0.time.next) } }
         let bytes = wanted.reduce(0) { $0 + $1.value.readableBytes }
         let found = try await self.requests.read(name, expectedBytes: bytes)
@@ -126,7 +129,7 @@ struct PartitionRestore: Sendable {
             }
             replaced = replaced ?? found.versions.map(\.time).max()
         }
-        // With its old date it would lose to the `SET` that it replaces, as soon as a client's concurrent `INCR` carries that on.
+        // With its old timestamp, the value would lose to the replaced `SET` if a concurrent `INCR` preserved that.
         if let replaced { wanted = wanted.dated(after: replaced) }
         guard !pass.isDry else { return compared(.written) }
         let mode = try await self.requests.mode(for: name, found: found, overwrites: self.options.replacesNewer)
@@ -149,20 +152,21 @@ struct PartitionRestore: Sendable {
 
     // MARK: - Removing keys
 
-    /// Whether this backup, by not having a key, takes back the restore that the note is of.
+    /// Whether a key that is absent from this backup should be removed, given that the restore in `note` wrote it.
     private func outdates(_ note: RestoreNote) -> Bool {
         self.job.rule.nodes.contains(note.source)
             && (self.options.replacesNewer || note.beganMilliseconds < self.job.rule.beganMilliseconds)
     }
 
-    /// Whether the key was removed, or why the cluster refused that.
+    /// Returns whether the key was removed, or the error with which the cluster refused.
     private func removal(of name: ObjectName, provenBy notes: [RestoreNote]) async throws -> Result<Bool, GyreError> {
         do { return .success(try await self.remove(name, provenBy: notes)) } catch let error as GyreError {
             return .failure(error)
         }
     }
 
-    /// Removes a key if each of its versions has a note. A write that comes in between is not in the context, and stays.
+    /// Removes a key if each of its versions has a note. A concurrent write is not in the delete's causal context, so
+    /// it survives.
     private func remove(_ name: ObjectName, provenBy notes: [RestoreNote]) async throws -> Bool {
         let found = try await self.requests.withRetries { try await self.requests.read(name) }
         let noted = Set(notes.map(\.fingerprint))

@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import NIOCore
 
-/// What a backup remembers of a partition after it has written the index.
+/// The statistics that a backup keeps for a partition after it has written the index.
 struct PartitionSummary: Sendable {
     let index: Manifest.Index
     private(set) var keys: UInt64 = 0
@@ -11,7 +11,7 @@ struct PartitionSummary: Sendable {
     /// How many bytes of each data file the partition uses, by file number. They include the index.
     private(set) var usedBytes: [Int: UInt64] = [:]
     private(set) var hasLongLists = false
-    /// Whether it has anything in the bucket of segments. Such objects do not count as keys.
+    /// Whether the partition has objects in the segment bucket. These do not count as keys.
     private(set) var hasSegments = false
     private(set) var segments: [SegmentID] = []
 

@@ -3,9 +3,9 @@ import GyreStorage
 import NIOCore
 
 extension BackupDestination {
-    /// Two places of a file are read with one request if no more than this lies between them.
+    /// Two ranges of a file are read with one request if the gap between them is at most this size.
     private static let gapBytesMax: UInt64 = 512 << 10
-    /// The most bytes of one request, unless a single place is larger.
+    /// The maximum size of one request, unless a single range is larger.
     private static let requestBytesMax: UInt64 = 16 << 20
 
     /// Reads `places` of the data `files` with few requests, and returns their bytes in the same order. The caller must verify them.

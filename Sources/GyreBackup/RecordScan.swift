@@ -12,7 +12,7 @@ struct RecordScan {
 
     private var indexes: IndexReader
     private let isChosen: (ObjectName, KeptObject) -> Bool
-    /// The partitions that were read ahead, the next one last.
+    /// The partitions that were read ahead, in reverse order.
     private var ready: [SelectedRecords] = []
 
     init(_ indexes: IndexReader, where isChosen: @escaping (ObjectName, KeptObject) -> Bool) {

@@ -6,10 +6,11 @@ import GyreReports
 import GyreSystem
 import NIOCore
 
-/// Puts a backup into a cluster, of any size and under any name.
+/// Restores a backup into a cluster of any size and name.
 ///
-/// Each key is read, and written as a client would if it is not as in the backup, with its old date. So it may be done twice, goes on where
-/// it was interrupted, and takes nothing along that belongs to the nodes of the old cluster.
+/// Each key is read. If it differs from the backup, it is written like a client write, but with its original timestamp.
+/// A restore is therefore idempotent, resumes where it was interrupted, and copies no state that belongs to the nodes
+/// of the original cluster.
 package struct Restore: Sendable {
     private let client: GyreClient
     private let destination: BackupDestination
@@ -18,7 +19,6 @@ package struct Restore: Sendable {
     /// The backup, if an enclosing restore has already checked it.
     private var verified: StoredBackup?
 
-    /// Joins the parts.
     package init(
         _ client: GyreClient, _ destination: BackupDestination, _ options: RestoreOptions, _ meter: any BackupMeter
     ) {
@@ -28,9 +28,10 @@ package struct Restore: Sendable {
         self.meter = meter
     }
 
-    /// Restores, and says what came of it.
+    /// Runs the restore and returns its report.
+    ///
     /// - Parameter onInterruption: receives the report so far if the restore fails after it has begun to write.
-    /// - Throws: `NotInBackup` when a bucket, a key or a prefix that was named leads to nothing.
+    /// - Throws: `NotInBackup` if a named bucket, key or prefix matches nothing.
     package func run(onInterruption: (RestoreReport) -> Void = { _ in }) async throws -> RestoreReport {
         let (backup, kept) = try self.checked(try self.destination.chosen(self.options.backup))
         let status = try await self.client.gatherStatus()
@@ -90,7 +91,7 @@ package struct Restore: Sendable {
         return report
     }
 
-    /// Checks what is going to be read, and gives the users if they are wanted.
+    /// Verifies the data that the restore will read. Also returns the backup's users if they are to be restored.
     private func checked(_ name: String) throws -> (StoredBackup, users: [UserRecord]?) {
         if let verified = self.verified { return (verified, nil) }
         self.meter.say("verifying the files of backup \(name)")
@@ -129,7 +130,8 @@ package struct Restore: Sendable {
             clockAhead: Int64(clamping: status.clock) - Int64(clamping: WallTime.current.milliseconds))
     }
 
-    /// Refuses to remove what was brought back after an accident, for a backup that nobody has named.
+    /// Throws if the newest backup would delete keys that an earlier restore recovered. This applies only if the user
+    /// did not name a backup.
     private func requireNoRemovals(by newest: StoredBackup, besides fuller: BackupReceipt) async throws {
         var options = self.options
         (options.backup, options.isDry) = (newest.name, true)
@@ -144,7 +146,8 @@ package struct Restore: Sendable {
         )
     }
 
-    /// Refuses to guess between the newest backup, which is of another cluster, and those that this cluster has in the same directory.
+    /// Throws if the choice of backup is ambiguous: the newest is from another cluster, but the destination also has
+    /// backups of this cluster.
     private func requireMeant(_ newest: StoredBackup, for status: ClusterStatus) throws(BackupError) {
         let (cluster, nodes) = (status.reports[0].cluster, status.nodeNames)
         guard !newest.receipt.isOf(cluster: cluster, nodes: nodes) else { return }

@@ -4,34 +4,33 @@ import GyreMessages
 import GyreSystem
 package import NIOCore
 
-/// What is wanted of a restore.
 package struct RestoreOptions: Sendable {
-    /// The name of the backup; nil for the newest.
+    /// The name of the backup, or nil for the newest.
     package var backup: String?
-    /// The keys.
+    /// The keys to restore.
     package var selection = KeySelection()
-    /// The bucket that they go to instead of their own.
+    /// The bucket to restore the keys into, instead of their original bucket.
     package var into: ByteBuffer?
-    /// Also replace what was written after the backup began.
+    /// Whether to replace values that were written after the backup began.
     package var replacesNewer = false
     /// Whether a restore of all keys restores users too.
     package var wantsUsers = true
-    /// Compare and count, but change nothing.
+    /// Whether to only compare and count, without changing anything.
     package var isDry = false
 
-    /// The newest backup, all of it.
+    /// The default options, which restore all of the newest backup.
     package init() {}
 
-    /// Whether somebody has picked the keys or their place. They are then written as that person's own: without notes, so that no later
-    /// restore removes them, and nothing else is touched.
+    /// Whether the user has selected specific keys or a target bucket. The keys then count as the user's own writes:
+    /// they get no restore notes, so no later restore removes them. Nothing else is modified.
     var picksKeys: Bool { self.selection.namesKeys || self.into != nil }
-    /// Whether all of the backup is meant.
+    /// Whether the whole backup is restored.
     var isWhole: Bool { !self.picksKeys && self.selection.bucket == nil }
 }
 
-/// What all parts of one restore go by. Safe from any thread.
+/// The context that all parts of one restore share. Thread-safe.
 struct RestoreJob: Sendable {
-    /// What stands for no TTL where nodes cannot be told so, in milliseconds.
+    /// The TTL in milliseconds that substitutes for "no TTL" on nodes that do not support `PutRequest.forever`.
     private static let century: UInt64 = 100 * 365 * 86_400_000
 
     let requests: RestoreRequests
@@ -40,25 +39,25 @@ struct RestoreJob: Sendable {
     let segments: SegmentTable
     let options: RestoreOptions
     let rule: RestoreRule
-    /// The node that stands for the backup's cluster in notes.
+    /// The node ID that identifies the backup's cluster in restore notes.
     let source: NodeID
-    /// By how many milliseconds the cluster's clock is ahead of this machine's.
+    /// The offset of the cluster time from the local clock, in milliseconds.
     let clockAhead: Int64
-    /// The buckets with a TTL, in a cluster whose nodes do not all know `PutRequest.forever`; nil in any other.
+    /// The buckets with a default TTL if some node does not support `PutRequest.forever`, and nil otherwise.
     var expiringBuckets: Set<ByteBuffer>?
 
-    /// What the cluster's clocks show.
+    /// The current cluster time.
     var now: WallTime {
         WallTime(milliseconds: UInt64(max(0, Int64(clamping: WallTime.current.milliseconds) + self.clockAhead)))
     }
 
-    /// The note that this restore writes what has that fingerprint.
+    /// Creates the note that records that this restore writes the version with `fingerprint`.
     func note(_ name: ObjectName, _ fingerprint: UInt64) -> RestoreNote {
         RestoreNote(
             name: name, fingerprint: fingerprint, source: self.source, beganMilliseconds: self.rule.beganMilliseconds)
     }
 
-    /// What a put says, so that `version` ends when it would have, and not when the bucket says.
+    /// The TTL for a put that preserves the original expiry of `version` instead of applying the bucket's default TTL.
     func timeToLive(of version: Version, in bucket: ByteBuffer) -> UInt64? {
         if let end = version.expiry?.milliseconds { return max(1, end - min(end, self.now.milliseconds)) }
         guard let expiring = self.expiringBuckets else { return PutRequest.forever }

@@ -5,35 +5,36 @@ import GyreData
 import GyreReports
 package import NIOCore
 
-/// What a restore did. Pure value.
+/// The results of a restore.
 package struct RestoreReport: Sendable {
-    /// The most keys in `newerKeys`.
+    /// The maximum length of `newerKeys`.
     package static let newerKeysMax = 100_000
 
-    /// The backup.
+    /// The receipt of the restored backup.
     package let receipt: BackupReceipt
-    /// Keys of the backup that were written.
+    /// The number of keys that were written.
     package var written: UInt64 = 0
-    /// Those that were there already.
+    /// The number of keys that already matched the backup.
     package var same: UInt64 = 0
-    /// Those that the cluster has newer, and that stay.
+    /// The number of keys that were left unchanged because the cluster has a newer value.
     package var newer: UInt64 = 0
-    /// Those whose time to live has ended.
+    /// The number of keys that were skipped because they have expired.
     package var expired: UInt64 = 0
-    /// Keys that an earlier restore had brought and that the backup no longer has.
+    /// The number of keys that were deleted because an earlier restore wrote them and this backup lacks them.
     package var removed: UInt64 = 0
-    /// The newer keys; at the end those come first of which the cluster lacks most.
+    /// The keys counted in `newer`. The final list is sorted by how much of each key is missing from the cluster, most
+    /// first.
     package var newerKeys: [NewerKey] = []
     /// Buckets that were given the backup's properties.
     package var setBuckets: [ByteBuffer] = []
-    /// Buckets whose properties somebody has set otherwise, and that keep them.
+    /// Buckets that kept their properties, because these were set differently in the cluster.
     package var newerBuckets: [ByteBuffer] = []
     /// What could not be restored.
     package var failures = LoadFailures()
-    /// Nil where only some keys were asked for.
+    /// The outcome for users, or nil if only some keys were restored.
     package var users: UserOutcome?
 
-    /// Keys of the backup, and those that could not be removed.
+    /// The number of keys of the backup that were processed, plus the keys that could not be removed.
     package var all: UInt64 { self.written + self.same + self.newer + self.expired + self.failures.keyCount }
 
     enum Outcome {
@@ -56,15 +57,15 @@ package struct RestoreReport: Sendable {
     }
 }
 
-/// A key that a restore has left alone, with both of its values in a few words. Pure value.
+/// A key that a restore left unchanged because it is newer in the cluster, with a summary of both values.
 package struct NewerKey: Sendable {
     /// The key in the cluster.
     package let name: ObjectName
-    /// Such as `5000`, `list of 3000` or `12 bytes, TTL`.
+    /// A summary of the value in the backup, such as `5000`, `list of 3000` or `12 bytes, TTL`.
     package let inBackup: String
-    /// See `inBackup`.
+    /// A summary of the value in the cluster, in the same form as `inBackup`.
     package let inCluster: String
-    /// By how much the number, the members or the bytes are more in the backup.
+    /// How much larger the value is in the backup, measured by its numeric value, member count or size in bytes.
     let shortfall: Double
 
     init(_ name: ObjectName, kept: [Version], found: [Version], at now: WallTime) {
@@ -87,7 +88,7 @@ package struct NewerKey: Sendable {
 }
 
 extension ObjectName {
-    /// The same name in memory of its own. A name that is a slice of an index keeps the whole index in memory.
+    /// A copy of the name in its own buffers. A name that is a slice of an index keeps the whole index in memory.
     var detached: ObjectName {
         let bucket = ByteBuffer(bytes: self.bucket.readableBytesView)
         return (try? ObjectName(bucket: bucket, key: ByteBuffer(bytes: self.key.readableBytesView))) ?? self

@@ -4,7 +4,7 @@ import GyreClient
 import GyreMessages
 import Synchronization
 
-/// What a restore asks of the cluster about one key or bucket. Safe from any thread.
+/// Sends the requests of a restore for individual keys and buckets. Thread-safe.
 final class RestoreRequests: Sendable {
     private static let attemptsMax = 12
     private static let requestTimeout = Duration.seconds(10)
@@ -22,12 +22,12 @@ final class RestoreRequests: Sendable {
     /// A large record gets one more second for every 4 MiB.
     private static func timeout(forBytes bytes: Int) -> Duration { Self.requestTimeout + .seconds(bytes >> 22) }
 
-    /// Names a write of this process.
+    /// Returns a unique ID for a write.
     func nextID() -> RequestID {
         RequestID(client: self.name, sequence: self.sequence.add(1, ordering: .relaxed).newValue)
     }
 
-    /// Does `body` anew while the cluster fails in a way that passes.
+    /// Runs `body`, and retries it after temporary errors.
     func withRetries<Result>(_ body: () async throws -> Result) async throws -> Result {
         var pause = Duration.milliseconds(20)
         for _ in 1..<Self.attemptsMax {
@@ -41,7 +41,7 @@ final class RestoreRequests: Sendable {
         return try await body()
     }
 
-    /// What a get shows; of a long list the head.
+    /// Reads a key with a quorum. For a long list, returns only the head.
     func read(_ name: ObjectName, expectedBytes: Int = 0) async throws -> Siblings {
         let response: ClientResponse
         do {
@@ -71,7 +71,7 @@ final class RestoreRequests: Sendable {
         _ = try await self.client.call(.delete(delete), timeout: Self.requestTimeout)
     }
 
-    /// Deletes what a read has found. Returns false if the key is strict and has changed since.
+    /// Deletes the versions in `found`. Returns false if the key is strict and has changed since it was read.
     func delete(_ name: ObjectName, found: Siblings) async throws -> Bool {
         let version = KeyVersion(stamp: found.versions.first?.dot, context: found.context)
         let mode = try await self.mode(for: name, found: found, overwrites: false)
@@ -117,12 +117,12 @@ final class RestoreRequests: Sendable {
 }
 
 extension GyreClient {
-    /// The properties of all buckets that were ever given some.
+    /// Returns the records of all buckets whose properties have ever been set.
     func bucketRecords() async throws -> [BucketRecord] {
         guard case .buckets(let report) = try await self.call(.admin(.bucketList)) else {
             throw BackupError.unexpectedResponse
         }
-        // A home belongs to the regions of today, which no backup has.
+        // A bucket's home refers to the current regions, which are not part of a backup.
         return report.buckets.map(\.withoutHome)
     }
 }

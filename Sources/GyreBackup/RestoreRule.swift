@@ -4,35 +4,36 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Says whether what a cluster has of a key is the backup's, older than that, or newer. Pure value.
+/// Determines whether the cluster's value of a key equals the backup's, is older, or is newer.
 struct RestoreRule: Sendable {
     /// Where the keys go.
     enum Target {
-        /// The cluster that the backup is of. Causality says what the backup has not seen.
+        /// The cluster that was backed up. Vector clocks show which writes the backup has not seen.
         case sameCluster
-        /// Any other one, where only dates can be compared.
+        /// Any other cluster, in which only timestamps can be compared.
         case otherCluster
-        /// Another bucket, whose keys have nothing to do with the backup's.
+        /// Another bucket, whose keys are unrelated to the backup's.
         case otherBucket
     }
 
-    /// A restored TTL ends later by the time that its put was under way, in milliseconds.
+    /// The tolerance for comparing expiry times, in milliseconds. A restored TTL ends later by the time that its put
+    /// was in flight.
     private static let expiryTolerance: UInt64 = 1_000
-    /// A write that has read its key first, such as `INCR`, is dated back by up to so many milliseconds.
+    /// The maximum backdating, in milliseconds, of a write that reads its key first, such as `INCR`.
     static let datedBackMax: UInt64 = 1_000
 
     let target: Target
     /// When the backup began.
     let beganMilliseconds: UInt64
-    /// The nodes of its cluster.
+    /// The nodes of the backup's cluster.
     let nodes: Set<NodeID>
 
-    /// Whether a note is of this backup, or of an earlier one of the same cluster.
+    /// Whether a note comes from a restore of this backup, or of an earlier backup of the same cluster.
     func follows(_ note: RestoreNote) -> Bool {
         self.nodes.contains(note.source) && note.beganMilliseconds <= self.beganMilliseconds
     }
 
-    /// Whether `found` says the same as `wanted`, whose latest version is the last.
+    /// Whether `found` is equivalent to `wanted`. The latest version of `wanted` must be its last element.
     static func isSame(_ found: [Version], as wanted: [Version]) -> Bool {
         func isCopy(_ version: Version, _ other: Version) -> Bool {
             guard version.hasValue(of: other) else { return false }
@@ -47,10 +48,10 @@ struct RestoreRule: Sendable {
 
     /// Whether replacing `found` would undo a write that the backup does not have.
     /// - Parameters:
-    ///   - found: what a get shows.
+    ///   - found: the result of reading the key.
     ///   - seen: the context of the backup's record.
-    ///   - wanted: what a restore writes of that record.
-    ///   - notes: those of earlier restores about the key.
+    ///   - wanted: the versions that a restore would write for that record.
+    ///   - notes: the key's notes from earlier restores.
     func isNewer(_ found: Siblings, thanSeen seen: VersionVector, _ wanted: [Version], notes: [RestoreNote]) -> Bool {
         if self.target == .sameCluster, seen.descends(from: found.context) { return false }
         return found.versions.contains { version in
@@ -58,7 +59,7 @@ struct RestoreRule: Sendable {
             let fingerprint = RestoreNote.fingerprint(of: version)
             let matching = notes.filter { $0.fingerprint == fingerprint && self.nodes.contains($0.source) }
             if !matching.isEmpty { return !matching.contains(where: self.follows) }
-            // Where siblings do not merge by the rules, `EXPIRE` and `PERSIST` date a value only one step later.
+            // If siblings are not merged by the rules, `EXPIRE` and `PERSIST` advance the timestamp by one step only.
             return self.target != .otherCluster
                 || version.time.wall.milliseconds + Self.datedBackMax > self.beganMilliseconds
                 || wanted.contains { $0.time < version.time && version.hasValue(of: $0) }
@@ -67,11 +68,11 @@ struct RestoreRule: Sendable {
 }
 
 extension Siblings {
-    /// What a restore writes of a record, in this order. The latest comes last: until it is there, what was interrupted does not look complete
-    /// where only the latest is shown.
+    /// The versions that a restore writes for this record, in order. The latest comes last, so that an interrupted
+    /// restore does not look complete in a bucket that shows only the latest version.
     ///
-    /// A put carries neither the tally of a counter nor what a deleted sibling had seen, so the latest is written as readers saw it, with what
-    /// the others add to it or take from it.
+    /// A put carries neither a counter's tally nor the causal context of a deleted sibling. The latest version is
+    /// therefore written as readers saw it, including the effects of the other versions.
     func versionsToRestore(at now: WallTime, showsOne: Bool) -> [Version] {
         if showsOne { return self.merged(at: now).withoutJournals().versions.map(\.anew) }
         guard let latest = self.showingLatest(at: now).withoutJournals().versions.first else { return [] }
@@ -85,7 +86,7 @@ extension Siblings {
 }
 
 extension [Version] {
-    /// The same versions in the same order, none of them dated at `time` or before.
+    /// The same versions in the same order, with all timestamps later than `time`.
     func dated(after time: HybridTime) -> [Version] {
         var last = time
         return self.map { version in
@@ -96,17 +97,19 @@ extension [Version] {
 }
 
 extension Version {
-    /// The same with another date.
+    /// A copy with a different timestamp.
     func dated(_ time: HybridTime) -> Version {
         Version(dot: self.dot, time: time, expiry: self.expiry, metadata: self.metadata, value: self.value)
     }
 
-    /// A collection with each member new. An end mark that one owner has not dropped yet has seen the old ones, and would remove them again.
+    /// If this is a collection, a copy in which every member counts as newly added. Otherwise a delete marker that an
+    /// owner still stores would cover the original members and remove them again.
     fileprivate var anew: Version {
         Collection(self).map { self.with(metadata: self.metadata, value: $0.copied.encoded) } ?? self
     }
 
-    /// Whether it has the value and the metadata of a version of a backup; its dot is its own, and so are the store's own fields.
+    /// Whether this version has the same value and metadata as `other`, a version from a backup. The dot and the
+    /// store's internal metadata fields are ignored.
     fileprivate func hasValue(of other: Version) -> Bool {
         self.metadata.contentType == other.metadata.contentType
             && self.metadata.shownFields == other.metadata.shownFields

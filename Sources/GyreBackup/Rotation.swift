@@ -1,9 +1,11 @@
 import GyreReports
 import NIOCore
 
-/// What is removed from a destination after a backup: older backups of the same cluster, and its files that no backup needs.
+/// Plans and performs the cleanup after a backup. It removes older backups of the same cluster, and that cluster's data
+/// files that no backup needs.
 ///
-/// All is worked out before anything is removed, and there is no plan while something that may be a backup cannot be understood.
+/// The whole plan is computed before anything is removed. Planning fails if any entry that may be a backup cannot be
+/// read.
 struct Rotation {
     /// How many files are removed before the lease is confirmed again.
     private static let batchCount = 16
@@ -22,10 +24,10 @@ struct Rotation {
     private var files: [String] = []
     /// The complete backups among `backups`.
     private(set) var outdatedBackups: [String] = []
-    /// What stays although somebody may expect it to go, in words.
+    /// Messages about backups and files that are kept although the operator may expect them to be removed.
     private(set) var remarks: [String] = []
 
-    /// Plans that `count` backups of the cluster of `made` stay, itself among them; nil for all.
+    /// Plans to keep `count` backups of the cluster, including the new backup `made`. If `count` is nil, all are kept.
     init(_ destination: BackupDestination, after made: BackupReceipt, keep count: Int?) throws(BackupError) {
         self.destination = destination
         let owners = [made.owner, BackupNames.noOwner]
@@ -39,7 +41,7 @@ struct Rotation {
             } else if try self.isAbandoned(folder) {
                 self.backups.append(name)
             } else if try destination.store.has(BackupNames.checksums, inListed: folder) {
-                // It may be on its way here, or have lost only its receipt.
+                // The backup may still be being copied here, or may have lost only its receipt.
                 needed.formUnion(try destination.listedFiles(of: name))
                 self.remarks.append(
                     "\(destination.path)/\(name) has no receipt.json, so it is not a complete backup; its files "
@@ -66,7 +68,7 @@ struct Rotation {
             BackupNames.owner(ofFile: name).map(owners.contains) ?? false && !needed.contains(name)
                 && !destination.store.isLink(BackupNames.path(ofDataFile: name))
         }
-        // A checkpoint must go before the files that it lists.
+        // A checkpoint must be removed before the files that it lists.
         let checkpoints = owners.map(BackupNames.checkpoint)
         self.files = unneeded.filter(checkpoints.contains) + unneeded.filter { !checkpoints.contains($0) }.sorted()
         if !self.backups.isEmpty || self.files.contains(where: { BackupNames.partition(ofFile: $0) != nil }) {
@@ -98,7 +100,7 @@ struct Rotation {
             } else if backup.name == receipt.backup, backup.name != made.backup,
                 !self.destination.store.isLink(backup.name)
             {
-                // One that was renamed or linked was put aside by somebody.
+                // A renamed or symlinked backup was set aside deliberately, so it is excluded.
                 older.append(receipt)
             }
         }
@@ -125,8 +127,10 @@ struct Rotation {
         }
     }
 
-    /// Which of the backups, oldest first, go when `count` are kept, and which stay beyond that: one with more than twice the keys of every later
-    /// one that stays. So the last backup before a flush outlasts any number of those after it, and at most 64 are spared.
+    /// Determines which backups to remove if `count` are kept. `all` is sorted oldest first.
+    ///
+    /// An older backup is spared if it has more than twice as many keys as every later backup that is kept. The last
+    /// backup before a flush therefore survives any number of later backups. At most 64 backups can be spared.
     static func outdated(of all: [BackupReceipt], keep count: Int) -> (gone: [String], spared: [BackupReceipt]) {
         var most = all.suffix(count).map(\.keys).max() ?? 0
         var (gone, spared) = ([String](), [BackupReceipt]())
@@ -141,7 +145,8 @@ struct Rotation {
         return (gone.reversed(), spared)
     }
 
-    /// In formats 1 to 6, the list of files has no checksum of its own, so the indexes have the last word on what a backup needs.
+    /// Keeps the files that the indexes of `backups` refer to. In formats 1 to 6 the file list has no checksum, so only
+    /// the indexes show reliably what a backup needs.
     private mutating func spareFiles(of backups: [String]) throws(BackupError) {
         var heads: [String: PartitionIndex] = [:]
         var seen: Set<String> = []
@@ -151,7 +156,7 @@ struct Rotation {
             let indexes = listed.filter { $0.hasSuffix(".keys") }
             for name in indexes where seen.insert(name).inserted {
                 heads[name] = try? self.destination.separateIndex(name, withObjects: false)
-                // Any file of its partition may be what it names.
+                // An unreadable index could refer to any file of its partition.
                 if heads[name] == nil, let partition = BackupNames.partition(ofFile: name) { unknown.insert(partition) }
             }
             let partitionCount = indexes.compactMap { heads[$0]?.partitionCount }.first ?? 0
@@ -161,16 +166,16 @@ struct Rotation {
         self.files.removeAll { named.contains($0) || BackupNames.partition(ofFile: $0).map(unknown.contains) ?? false }
     }
 
-    /// Removes what was planned. `confirmLease` fails once another backup of this cluster may have begun.
+    /// Performs the planned removals. `confirmLease` throws once another backup of this cluster may have begun.
     func carryOut(confirmLease: () async throws -> Void) async throws {
         let store = self.destination.store
-        // Without its receipt a folder is no backup any more. The marker goes last, so that an abandoned folder stays recognizable.
+        // Remove the receipt first, to invalidate the backup, and last the marker that identifies an abandoned folder.
         let names =
             [BackupNames.receipt, BackupNames.checksums, BackupNames.manifest, BackupNames.buckets, BackupNames.users]
             + self.owners.map(BackupNames.marker)
         for backup in self.backups {
             try await confirmLease()
-            // If the removal is interrupted, the marker lets the next backup finish it. A full store must not prevent it.
+            // The marker lets the next backup finish an interrupted removal. It is optional, as the store may be full.
             _ = try? store.write(ByteBuffer(), to: "\(backup)/\(BackupNames.marker(of: self.owners[0]))")
             for name in names { try store.remove("\(backup)/\(name)") }
             try store.removeFolder(backup)

@@ -23,20 +23,20 @@ struct S3Store: BackupStore {
         guard let name = self.prefix.split(separator: "/").last else { return nil }
         let prefix = String(self.prefix.dropLast(name.count + 1).dropLast())
         let parent = S3Store(self.client, bucket: self.bucket, prefix: prefix)
-        // Unlike the answer to HEAD, that to a listing says why a request is refused.
+        // Use a listing, because its reply says why a request was refused and a reply to HEAD does not.
         return try parent.files(in: String(name))[BackupNames.receipt] == nil ? nil : (parent, String(name))
     }
 
     /// The cluster's lease on the destination excludes other writers.
     func openForWriting() -> DirectoryLock? { nil }
 
-    /// A prefix exists only as a part of the keys of objects.
+    /// S3 has no directories, so a prefix exists only if some object's key starts with it.
     func checkExists() throws(BackupError) {
         guard try self.list(self.prefix, delimiter: nil).isEmpty, !self.prefix.isEmpty else { return }
         throw BackupError("cannot open \(self.path): no object has this prefix")
     }
 
-    /// One listing of all objects takes fewer requests than a look into each folder.
+    /// Listing all objects once takes fewer requests than listing each folder.
     func folders() throws(BackupError) -> [BackupFolder] {
         var files: [String: Set<String>] = [:]
         for object in try self.list(self.prefix, delimiter: nil) {

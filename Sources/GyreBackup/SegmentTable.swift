@@ -4,9 +4,10 @@ import GyreMessages
 import NIOCore
 import Synchronization
 
-/// Finds the segments of long lists in a backup. Safe from any thread.
+/// Finds the segments of long lists in a backup. Thread-safe.
 ///
-/// The segments of one list are spread over all partitions, so the indexes are read once for all lists, when the first one needs them.
+/// The segments of a list are spread over all partitions. The indexes are therefore read once, on first use, and the
+/// result serves all lists.
 final class SegmentTable: Sendable {
     private struct Contents {
         var entries: [SegmentID: RecordEntry] = [:]
@@ -18,7 +19,7 @@ final class SegmentTable: Sendable {
     struct Selection {
         let destination: BackupDestination
         let files: [Int: Manifest.File]
-        /// In the order of their places.
+        /// Sorted by location.
         let entries: [RecordEntry]
 
         var batches: [[RecordEntry]] { self.entries.runs(ofBytes: RecordScan.batchBytes) { $0.place.length } }
@@ -39,7 +40,7 @@ final class SegmentTable: Sendable {
         self.layout = backup.layout
     }
 
-    /// Those of `segments` that the backup has.
+    /// Selects the given segments, omitting those that the backup lacks.
     func select(_ segments: Set<SegmentID>) throws(BackupError) -> Selection {
         let contents = try self.contents.withLock { (cached) throws(BackupError) -> Contents in
             if let cached { return cached }

@@ -1,4 +1,4 @@
-/// Does `work` for each of `items`, many at once, and hands each result to `done`.
+/// Runs `work` concurrently for the `items`, at most `atOnce` at a time, and passes each result to `done`.
 func sideBySide<Item: Sendable, Result: Sendable>(
     _ items: [Item], atOnce: Int = 256, _ work: @escaping @Sendable (Item) async throws -> Result,
     done: (Result) throws -> Void
@@ -8,7 +8,7 @@ func sideBySide<Item: Sendable, Result: Sendable>(
     try await sideBySide(next: next, atOnce: atOnce, work, done: done)
 }
 
-/// The same for items that `next` produces one at a time, until it returns nil.
+/// Like the overload for arrays, but takes the items from `next` until it returns nil.
 func sideBySide<Item: Sendable, Result: Sendable>(
     next: () throws -> Item?, atOnce: Int, _ work: @escaping @Sendable (Item) async throws -> Result,
     done: (Result) throws -> Void

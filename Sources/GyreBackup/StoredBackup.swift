@@ -6,19 +6,19 @@ import GyreMessages
 import GyreReports
 package import NIOCore
 
-/// One finished backup, read without a cluster. Whatever is read is compared with its hash first. Safe from any thread.
+/// One finished backup, which can be read without a cluster. All data is verified against its hash before it is used.
+/// Thread-safe.
 package struct StoredBackup: Sendable {
     let destination: BackupDestination
     /// The name of its folder.
     package let name: String
-    /// What it says of itself.
     package let receipt: BackupReceipt
     /// Where its indexes are.
     let layout: BackupLayout
     /// The properties of its buckets.
     let buckets: [BucketRecord]
 
-    /// Opens the backup of that name, or the newest.
+    /// Opens the backup called `name`, or the newest if `name` is nil.
     package init(_ destination: BackupDestination, _ name: String?) throws(BackupError) {
         self.destination = destination
         self.name = try destination.chosen(name)
@@ -50,7 +50,8 @@ package struct StoredBackup: Sendable {
         return self.receipt.format >= 4 ? .segments : self.receipt.format == 3 ? .streams : .first
     }
 
-    /// An earlier backup with far more keys: then this one may have been made after the accident.
+    /// Returns an earlier backup with more than twice as many keys. If one exists, this backup may have been made after
+    /// a data loss.
     func fuller() throws(BackupError) -> BackupReceipt? {
         let found = try self.destination.newest {
             $0.backup < self.receipt.backup && $0.isOf(cluster: self.receipt.cluster, nodes: self.receipt.nodes)
@@ -59,14 +60,14 @@ package struct StoredBackup: Sendable {
         return found?.receipt
     }
 
-    /// The warning for whoever gets this backup only because it is the newest.
+    /// A warning for a user who gets this backup by default, if an earlier backup has far more keys.
     package func doubt() throws(BackupError) -> String? {
         guard let fuller = try self.fuller() else { return nil }
         return "the newest backup has only \(countText(self.receipt.keys, "key")), but an earlier backup has "
             + "\(fuller.keys). To use the earlier backup, add --backup \(fuller.backup)"
     }
 
-    /// Its users, removed ones too; nil when it was made without them.
+    /// The backup's users, including removed ones, or nil if it does not include users.
     func users() throws(BackupError) -> [UserRecord]? {
         guard let hash = self.receipt.usersHash else { return nil }
         return try self.destination.part(BackupNames.users, of: self.name, hash: hash) {
@@ -82,14 +83,14 @@ package struct StoredBackup: Sendable {
         return rule ?? .standard(of: bucket) == .lastWriteWins
     }
 
-    /// Reads the chosen records that have a value, in `partitions` or in all.
+    /// Scans the chosen records that have a value. If `partitions` is nil, all partitions are scanned.
     func scan(partitions: [Int]?, where isChosen: @escaping (ObjectName) -> Bool) -> RecordScan {
         RecordScan(IndexReader(self.destination, self.layout, partitions: partitions)) { name, object in
             object.hasValue && isChosen(name)
         }
     }
 
-    /// The partitions that the selected keys can be in; nil for all.
+    /// The partitions that can contain the selected keys, or nil for all partitions.
     func partitions(of selection: KeySelection) -> [Int]? {
         guard !selection.keys.isEmpty, selection.prefixes.isEmpty,
             let buckets = selection.bucket.map({ Set([$0]) }) ?? self.layout.manifest?.buckets,
@@ -112,8 +113,11 @@ package struct StoredBackup: Sendable {
         }
     }
 
-    /// Checks the selected records, and finds the one bucket that they are in; nil where nothing is selected and `mayBeEmpty`.
-    /// - Throws: `NotInBackup` for a key, a prefix or a bucket without a value; `GyreError` where the keys are in several buckets.
+    /// Verifies the selected records, and returns the one bucket that contains them. Returns nil if nothing matches and
+    /// `mayBeEmpty` is true.
+    ///
+    /// - Throws: `NotInBackup` if a key, prefix or bucket matches no value, and `GyreError` if the keys are in several
+    ///   buckets.
     package func bucket(of selection: KeySelection, mayBeEmpty: Bool = false) throws -> ByteBuffer? {
         var (buckets, keys, prefixes) = (Set<ByteBuffer>(), selection.keys, selection.prefixes)
         var found: ByteBuffer?
@@ -137,7 +141,8 @@ package struct StoredBackup: Sendable {
         return found
     }
 
-    /// Says that it has none of these keys, and which buckets it has if the bucket is none of them.
+    /// Creates the error for a selection that matches nothing. If the selected bucket is not in the backup, the message
+    /// lists the buckets that are.
     package func lack(of selection: KeySelection) throws(BackupError) -> NotInBackup {
         var buckets = self.layout.manifest?.buckets ?? []
         if self.layout.manifest?.buckets == nil {

@@ -5,13 +5,13 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// The file `users` of a backup. Frozen bytes; docs/internals/storage-format.md has them.
+/// The `users` file of a backup. Its format must not change, and is specified in docs/internals/storage-format.md.
 enum UsersFile {
     /// "GYRU", then the version of the format.
     private static let magic: UInt32 = 0x4759_5255
     private static let version: UInt8 = 1
 
-    /// Magic, version, then the records as nodes keep them.
+    /// Encodes the magic number, the version, and the user records in the format that nodes store.
     static func encoded(_ users: [UserRecord]) throws(DecodeError) -> ByteBuffer {
         var out = ByteWriter()
         out.writeInteger(Self.magic)
@@ -20,7 +20,7 @@ enum UsersFile {
         return out.finish()
     }
 
-    /// Reads what `encoded` is.
+    /// Decodes the format that `encoded` produces.
     static func users(decoding reader: inout ByteReader) throws(DecodeError) -> [UserRecord] {
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
         guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "version") }
@@ -30,12 +30,13 @@ enum UsersFile {
     }
 }
 
-/// What a backup has of users: the mode, and the users themselves if whoever makes it may have them.
+/// The authentication data of a backup: the mode, and the users if the caller is allowed to read them.
 struct UserBackup {
     let mode: AccessMode
     private(set) var users: [UserRecord]?
 
-    /// Asks every node, so that a revocation is in it that some have not heard of yet. Warns where the users are left out.
+    /// Queries every node, so that the backup includes revocations that have not reached all nodes yet. Warns if the
+    /// users are left out.
     init(of client: GyreClient, _ meter: any BackupMeter) async throws {
         func leaveOut(_ reason: String) {
             meter.warn("the backup does not include users: \(reason). Use --no-users to suppress this warning.")
@@ -68,24 +69,24 @@ struct UserBackup {
 }
 
 extension GyreClient {
-    /// How long a question about users may take; the first user of a cluster waits for all nodes.
+    /// The timeout of a request about users. Creating the first user of a cluster waits for all nodes.
     static let accessTimeout = Duration.seconds(10)
 
-    /// What a node answers about users.
+    /// Sends a request about users or the authentication mode, and returns the node's report.
     func accessReport(_ request: AccessRequest) async throws -> AccessReport {
         guard case .access(let report) = try await self.call(.admin(.access(request)), timeout: Self.accessTimeout)
         else { throw BackupError.unexpectedResponse }
         return report
     }
 
-    /// The same; nil when auth is on and this user is no administrator.
+    /// Like `accessReport`, but returns nil if authentication is on and this user is not an administrator.
     func accessUnlessDenied(_ request: AccessRequest) async throws -> AccessReport? {
         do { return try await self.accessReport(request) } catch let error as GyreError where error.isDenied {
             return nil
         }
     }
 
-    /// What the members answer, at least one of them; else why the first did not.
+    /// Returns the answers of the members that respond. If none responds, throws the first member's error.
     func answers<Asked: Question>(
         to question: Asked, timeout: Duration = .seconds(5)
     ) async throws(GyreError) -> [Asked.Answer] {

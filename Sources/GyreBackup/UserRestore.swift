@@ -2,36 +2,38 @@ import GyreClient
 import GyreInquiries
 package import GyreMessages
 
-/// What a restore did about users and the mode. Pure value.
+/// The effect of a restore on the users and the authentication mode.
 package struct UserOutcome: Sendable {
-    /// Users that the cluster had never had.
+    /// Users that were added because the cluster had never had them.
     package var added: [UserName] = []
-    /// Those that it has with the same grants. They keep their secrets.
+    /// Users that already exist with the same grants. They keep their secrets.
     package var present: [UserName] = []
-    /// Those that it has with other grants, rules or state, or that the backup has as removed. They stay as they are.
+    /// Users that exist with different grants, rules or state, or that are marked as removed in the backup. They are
+    /// left unchanged.
     package var differing: [UserName] = []
-    /// Those that were removed in the cluster, and stay so.
+    /// Users that were removed in the cluster, and are not added again.
     package var removed: [UserName] = []
-    /// Why no user was looked at.
+    /// The reason why users were not restored, if they were skipped.
     package var skipped: String?
-    /// The mode of the cluster afterwards.
+    /// The cluster's authentication mode after the restore.
     package var mode: AccessMode
-    /// Whether the restore has set it.
+    /// Whether the restore set the mode.
     package var isModeSet = false
-    /// Why it could not, although it should have.
+    /// The reason why setting the mode failed, if it did.
     package var failure: String?
 }
 
-/// Adds the users of a backup that a cluster has never had, and makes it ask for logins as the backup's cluster did.
+/// Adds the backup's users that the cluster has never had, and raises the authentication mode to that of the backup.
 ///
-/// Whatever somebody has decided in the cluster stays, also with `--overwrite`: an old secret or grant that comes back is noticed by nobody.
+/// Changes made in the cluster are kept even with `--overwrite`, because an old secret or grant that came back would go
+/// unnoticed.
 struct UserRestore {
     private let requests: RestoreRequests
     private let client: GyreClient
     private let isDry: Bool
-    /// The mode of the backup's cluster; off where the backup does not say.
+    /// The authentication mode of the backup's cluster, or `off` if the backup does not record it.
     private let wanted: AccessMode
-    /// Why the mode is not raised to that.
+    /// The reason why the mode is not raised to `wanted`.
     private var hindrance = "this restore did not change users or the authentication mode"
     private var setsMode = false
     private(set) var outcome = UserOutcome(mode: .on)
@@ -43,13 +45,14 @@ struct UserRestore {
         self.wanted = receipt.mode ?? .off
     }
 
-    /// Leaves users alone, for that reason.
+    /// Records that users are not restored, and why.
     mutating func skip(_ reason: String) async throws {
         self.outcome.skipped = reason
         self.outcome.mode = try await self.ask(.mode)?.mode ?? .on
     }
 
-    /// Adds what is missing of `users`. It comes before the keys, so that no key is put where it cannot be protected.
+    /// Adds the missing users. This runs before the keys are restored, so that keys are not written to a cluster that
+    /// cannot protect them.
     mutating func add(_ users: [UserRecord], _ meter: any BackupMeter) async throws {
         guard !users.isEmpty else { return try await self.skip("the original cluster had no users") }
         guard let report = try await self.ask(.users) else {
@@ -98,13 +101,13 @@ struct UserRestore {
         }
     }
 
-    /// Sets the mode. It comes last, since whoever restores without a login is refused from then on.
+    /// Sets the authentication mode. This runs last, because it locks out a restore that is not authenticated.
     mutating func finish(_ meter: any BackupMeter) async throws {
         if self.setsMode {
             do {
                 if !self.isDry {
                     let (client, wanted) = (self.client, self.wanted)
-                    // A refusal now is that of an earlier attempt, whose answer was lost.
+                    // A denial means that an earlier attempt succeeded and its response was lost.
                     _ = try await self.requests.withRetries { try await client.accessUnlessDenied(.setMode(wanted)) }
                 }
                 (self.outcome.mode, self.outcome.isModeSet) = (self.wanted, true)
@@ -123,7 +126,7 @@ struct UserRestore {
         try await self.requests.withRetries { try await self.client.accessUnlessDenied(request) }
     }
 
-    /// False when somebody else has added another user of that name meanwhile.
+    /// Adds a user. Returns false if a different user with the same name was added concurrently.
     private func add(_ user: UserRecord) async throws -> Bool {
         guard !self.isDry else { return true }
         let rights = user.rights
@@ -151,7 +154,7 @@ struct UserRestore {
 }
 
 extension UserRecord {
-    /// Whether `report` shows the same, but for secrets.
+    /// Whether `report` matches this record, ignoring secrets.
     fileprivate func isShown(as report: UserReport) -> Bool {
         let rights = self.rights
         return !rights.isRemoved && rights.isEnabled == report.isEnabled && rights.grants == report.grants

@@ -3,7 +3,7 @@ import GyreClient
 import GyreMessages
 import Synchronization
 
-/// A source that notices owners that take long to answer, so that the operator learns why the copy has stalled.
+/// Wraps a source and detects slow owners, so that the operator learns why the copy has stalled.
 final class WatchedSource: BackupSource {
     private struct Request {
         let owner: NodeID
@@ -11,7 +11,7 @@ final class WatchedSource: BackupSource {
     }
 
     private let source: any BackupSource
-    /// By partition. The copy of a partition asks one question at a time.
+    /// The requests in flight, by partition. The copy of a partition sends one request at a time.
     private let requests = Mutex<[Int: Request]>([:])
 
     init(_ source: any BackupSource) { self.source = source }
