@@ -1,6 +1,6 @@
 package import GyreInquiries
 
-/// The age and result of the backups to each destination, from the newest records of any node. Pure value.
+/// The age and result of the backups to each destination, based on the newest records of any node.
 package struct BackupSummary: Sendable {
     /// Sorted by destination.
     package let records: [BackupRecord]
@@ -15,7 +15,8 @@ package struct BackupSummary: Sendable {
         self.now = now
     }
 
-    /// A line for each destination that has a maximum age, and one for the most recently used of the others.
+    /// One line for each destination that has a maximum age, plus one for the most recently used destination without
+    /// one.
     package var lines: [String] {
         let manual = self.records.filter { $0.maxAgeMilliseconds == nil }.max { $0.updated < $1.updated }
         return self.records.filter { $0.maxAgeMilliseconds != nil || $0 == manual }.map(self.line)

@@ -2,7 +2,7 @@ package import GyreClient
 import GyreMembership
 import GyreMessages
 
-/// What the Bloom filters of each node have done since the node started. Pure value.
+/// The Bloom filter statistics of each node since the node started.
 package struct BloomSummary: Sendable {
     /// The counters of one node.
     package struct Counts: Sendable {
@@ -15,7 +15,7 @@ package struct BloomSummary: Sendable {
         package var readsNeeded: UInt64 { self.lookups - min(self.lookups, self.readsAvoided) }
     }
 
-    /// The members by name. The counts are nil for a node that did not respond.
+    /// The members, sorted by name. The counts are nil for a node that did not respond.
     package let nodes: [(name: String, counts: Counts?)]
 
     /// Reads the counters in the status reports.

@@ -2,7 +2,7 @@ package import GyreClient
 import GyreMessages
 
 extension Bucket {
-    /// The default time to live in seconds, a whole number where it is one.
+    /// The default TTL in seconds. A whole number of seconds is written as an integer.
     package var seconds: JSONText? {
         guard let time = self.timeToLive else { return nil }
         let (seconds, attoseconds) = time.components
@@ -13,7 +13,7 @@ extension Bucket {
         self.home.map { [("home", .text($0)), ("home_moving", .bool(self.isHomeMoving))] } ?? []
     }
 
-    /// For programs; whether it has keys only where that was asked.
+    /// The bucket's JSON fields. `has_keys` is included only if `hasKeys` is not nil.
     package func fields(hasKeys: Bool?) -> [(String, JSONText)] {
         [
             ("bucket", .text(self.name)), ("n", .integer(Int64(self.replicas))), ("r", .integer(Int64(self.reads))),

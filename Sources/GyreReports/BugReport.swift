@@ -5,17 +5,18 @@ package import GyreInquiries
 import GyreMessages
 import GyreSystem
 
-/// All that somebody needs who is to find a fault of a cluster without a way into it. No secret, key or value is in it. Pure value.
+/// The diagnostics needed to investigate a problem without access to the cluster. It contains no secrets, keys or
+/// values.
 package struct BugReport: Sendable {
     /// What each member has answered.
     package let answers: [MemberAnswer<ReportQuestion.Answer>]
-    /// In UTC.
+    /// The time of the report, in UTC.
     private let madeAt: String
     private let status: StatusSummary
-    /// Nil for a user who may not list them.
+    /// Nil if the user is not allowed to list buckets.
     private let buckets: [Bucket]?
 
-    /// Asks all members. Those that do not answer are a part of the report.
+    /// Queries all members. A member that does not respond is recorded as such in the report.
     package static func gather(_ client: GyreClient, timeout: Duration) async throws(GyreError) -> BugReport {
         let answers = try await client.inquire(ReportQuestion(), timeout: timeout)
         let status = try await StatusSummary.gather(client, timeout: timeout)
@@ -24,10 +25,9 @@ package struct BugReport: Sendable {
             buckets: try? await client.buckets(timeout: timeout))
     }
 
-    /// A name for its file, in ASCII.
+    /// The default file name of the report. It contains only ASCII characters.
     package var fileName: String { "gyre-report-\(self.madeAt.filter { $0 != ":" }).json" }
 
-    /// All of it.
     package var json: JSONText {
         .object([
             ("report", .integer(1)), ("made_at", .text(self.madeAt)), ("status", self.status.json),
@@ -36,7 +36,7 @@ package struct BugReport: Sendable {
         ])
     }
 
-    /// The same in lines, to be read before it is sent.
+    /// The JSON document, indented so that the user can review it before sending it.
     package var text: String { Self.laidOut(self.json, indent: "") + "\n" }
 
     private static func json(_ member: MemberAnswer<ReportQuestion.Answer>) -> JSONText {
@@ -59,7 +59,7 @@ package struct BugReport: Sendable {
         .object(fields.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 
-    /// What is short stays on one line.
+    /// Indents `json`, but keeps short values on one line.
     private static func laidOut(_ json: JSONText, indent: String) -> String {
         let (line, inner) = (json.line, indent + "  ")
         guard line.utf8.count > 400 else { return line }

@@ -1,4 +1,4 @@
-/// Bytes as people read them: `512 B`, `4.2 MiB`.
+/// Formats a size in human-readable units, such as `512 B` or `4.2 MiB`.
 package func byteText(_ bytes: UInt64) -> String {
     let units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"]
     var value = Double(bytes)

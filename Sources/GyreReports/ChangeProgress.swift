@@ -3,12 +3,11 @@ package import GyreClient
 import GyreMembership
 package import GyreMessages
 
-/// How far a change of the ring is, in one line. Pure value.
+/// The progress of a ring change, as one line of text.
 package struct ChangeProgress: Sendable {
-    /// For people.
     package let line: String
 
-    /// Looks at what all nodes say, and at the ring as one of them knows it.
+    /// Derives the progress from the status of all nodes and the ring report of one node.
     package init(_ status: ClusterStatus, _ ring: RingReport) {
         let members = status.members
         let left = status.reports.map(Transfer.init).reduce(0) { $0 + $1.partitionsLeft }

@@ -1,22 +1,23 @@
 package import GyreClient
 package import GyreInquiries
 
-/// Who is connected to the nodes of a cluster, over any protocol. Pure value.
+/// The client connections of a cluster's nodes, for all protocols.
 package struct ClientsSummary: Sendable {
-    /// By node; of each the most recently active first.
+    /// The connections, grouped by node. Within a node, the most recently active come first.
     package let clients: [(node: String, connection: ClientConnection)]
-    /// How many each protocol has, those that are not listed too. Over a socket Gyre's own is spoken.
+    /// The number of connections per protocol, including unlisted ones. Connections to the admin socket count as
+    /// `gyre`.
     package let protocols: [(name: String, count: Int)]
     package let missing: [MissingNode]
 
-    /// Asks all nodes, each for `count` connections at most.
+    /// Asks each node for at most `count` connections.
     package static func gather(
         _ client: GyreClient, count: Int = 200, timeout: Duration
     ) async throws(GyreError) -> ClientsSummary {
         ClientsSummary(try ClusterAnswers(await client.inquire(ConnectionsQuestion(count: count), timeout: timeout)))
     }
 
-    /// Joins the answers.
+    /// Combines the answers of the nodes.
     package init(_ cluster: ClusterAnswers<ConnectionsQuestion.Answer>) {
         var counts: [String: Int] = [:]
         for (_, answer) in cluster.answers {
@@ -30,12 +31,11 @@ package struct ClientsSummary: Sendable {
         self.missing = cluster.missing
     }
 
-    /// All connections.
+    /// The total number of connections.
     package var total: Int { self.protocols.reduce(0) { $0 + $1.count } }
-    /// Those that are counted and not listed.
+    /// The number of connections that are counted but not listed.
     package var leftOut: Int { max(0, self.total - self.clients.count) }
 
-    /// For programs.
     package var json: JSONText {
         func text(_ text: String?) -> JSONText { text.map(JSONText.text) ?? .null }
         let clients = self.clients.map { node, client -> JSONText in

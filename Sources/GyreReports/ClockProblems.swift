@@ -2,13 +2,14 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// From this difference on a clock is named, in milliseconds.
+    /// The clock offset above which a node is reported, in milliseconds.
     private static let clockDifferenceMax: UInt64 = 1_000
 
-    /// Nodes whose clock differs from the others' by more than a second: dates and expiry depend on what most clocks show.
+    /// Reports nodes whose clock differs from the others' by more than a second. Timestamps and expiry depend on the
+    /// time that most clocks show.
     static func wrongClocks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
-            // A node that knows no majority's time cannot tell whether its own clock is the wrong one.
+            // Without a majority's time, a node cannot tell whether its own clock is the wrong one.
             guard let report = row.report, row.clockDisputeMilliseconds == 0 else { return nil }
             for (counter, word) in [(StatusReport.clockAhead, "ahead of"), (StatusReport.clockBehind, "behind")] {
                 let off = report.counters.first { $0.name == counter }?.value ?? 0
@@ -35,7 +36,7 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// How far the clocks that the node reaches are apart, if it refuses requests for that reason; otherwise 0.
+    /// The spread of the clocks that the node can reach, if it refuses requests for that reason. Otherwise 0.
     fileprivate var clockDisputeMilliseconds: UInt64 {
         self.report?.counters.first { $0.name == StatusReport.clockDispute }?.value ?? 0
     }

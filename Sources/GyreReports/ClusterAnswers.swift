@@ -2,26 +2,27 @@ import GyreBase
 package import GyreClient
 import GyreMembership
 
-/// A member whose part is missing in a summary.
+/// A member whose data is missing from a summary.
 package struct MissingNode: Hashable, Sendable {
     package let name: String
-    /// Why, such as "does not answer".
+    /// The reason, such as "it does not respond".
     package let reason: String
 
-    /// For people.
+    /// A human-readable line that says why the member is missing.
     package var line: String { "\(self.name) is not included: \(self.reason)" }
 
     var json: JSONText { .object([("node", .text(self.name)), ("reason", .text(self.reason))]) }
 }
 
-/// What the members said to one question, and who said nothing. Pure value.
+/// The members' answers to one question, and the members that did not answer.
 package struct ClusterAnswers<Answer: Sendable>: Sendable {
-    /// By node.
+    /// The answers, each with the name of its node.
     package let answers: [(node: String, answer: Answer)]
     let missing: [MissingNode]
 
-    /// Sorts the answers from the failures.
-    /// - Throws: the first failure, when there is no answer at all: an empty summary would say that nothing goes on.
+    /// Separates the answers from the failures.
+    ///
+    /// - Throws: the first failure if there are no answers, because an empty summary would suggest an idle cluster.
     package init(_ all: [MemberAnswer<Answer>]) throws(GyreError) {
         self.answers = all.compactMap { one in (try? one.result.get()).map { (one.member.name, $0) } }
         if self.answers.isEmpty { _ = try all.first?.result.get() }

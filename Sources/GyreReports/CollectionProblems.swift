@@ -3,7 +3,8 @@ import GyreInquiries
 import GyreMessages
 
 extension StatusSummary {
-    /// Collections that will soon refuse to grow. Their names are not for everybody who may ask for the status.
+    /// Reports collections that are near their size limit. They are not named, because not every user who may read the
+    /// status may see key names.
     static func largeCollections(_ rows: [Row]) -> [String] {
         let counters = rows.compactMap(\.report).flatMap(\.counters)
         let count = counters.filter { $0.name == LargestKeysQuestion.nearLimitCounter }.reduce(0) { $0 &+ $1.value }
@@ -22,7 +23,7 @@ extension StatusSummary {
 }
 
 extension LargeCollectionState {
-    /// How the texts of the status refer to a large collection.
+    /// The phrase that status messages use for a large collection.
     static let subject = "a collection that has exceeded \(Collection.bytesMax >> 20) MiB"
 
     /// What is wrong and which command fixes it; nil if nothing is wrong.

@@ -2,12 +2,12 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 
-/// What is left of deleted and expired keys, and what its collection waits for.
+/// The tombstones of deleted and expired keys, and what their garbage collection is waiting for.
 struct DeletionSummary {
-    /// On all nodes together: tombstones that there are, and those that were collected since each node started.
+    /// The number of tombstones on all nodes. `collected` is the number collected since each node started.
     private let tombstones: UInt64
     private let collected: UInt64
-    /// What must be so before collection goes on, a phrase each.
+    /// The conditions that must hold before garbage collection continues, one phrase each.
     private let reasons: [String]
 
     init(_ rows: [StatusSummary.Row], isRingChanging: Bool, regions: RegionSummary) {
@@ -32,7 +32,7 @@ struct DeletionSummary {
             reasons + regions.links.filter { !$0.fault.isEmpty }.map { "all nodes of region \($0.region) are back" }
     }
 
-    /// For how long others have held the node dead.
+    /// Describes how long the other nodes have considered the node dead.
     private static func absence(of row: StatusSummary.Row, _ rows: [StatusSummary.Row]) -> String {
         let counter = StatusReport.deadMilliseconds + row.record.node.description
         let spans = rows.compactMap { $0.report?.counters.first { $0.name == counter }?.value }
@@ -43,7 +43,7 @@ struct DeletionSummary {
         return " (\(row.state) for \(longest / 1_000)s)"
     }
 
-    /// For people; nil when nothing waits.
+    /// The human-readable summary, or nil if garbage collection is not blocked.
     var text: String? {
         guard self.tombstones > 0, !self.reasons.isEmpty else { return nil }
         let records =
@@ -52,7 +52,6 @@ struct DeletionSummary {
         return "\(records) cannot be garbage-collected until \(self.reasons.joined(separator: ", and "))"
     }
 
-    /// For programs.
     var json: JSONText {
         .object([
             ("tombstones", .unsigned(self.tombstones)), ("collected", .unsigned(self.collected)),

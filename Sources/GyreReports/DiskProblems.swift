@@ -19,7 +19,8 @@ extension StatusSummary {
         }
     }
 
-    /// Disks that will be full, or are. Equal replicas fill up together, so this comes long before anything is refused.
+    /// Reports disks that are full or filling up. Replicas with equal disks fill up together, so the warning comes long
+    /// before writes are refused.
     static func scantDisks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
             guard let room = row.room else { return nil }
@@ -28,7 +29,7 @@ extension StatusSummary {
             if room.refusesPuts(already: false) {
                 return "\(disk) is full (\(space)), so the node refuses writes: free up space or add a node"
             }
-            // A disk that was full takes writes again only when it has more room than the reserve.
+            // A node whose disk was full accepts writes again only when it has more free space than the reserve.
             if room.refusesPuts(already: true) {
                 return "\(disk) is nearly full (\(space)), so the node may refuse writes: free up space or add a node"
             }
@@ -38,7 +39,7 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// What is left on its disk; nil when it does not say.
+    /// The free space on the node's disk, or nil if the node does not report it.
     package var room: DiskRoom? {
         func value(_ name: String) -> UInt64? { self.report?.counters.first { $0.name == name }?.value }
         guard let free = value(StatusReport.diskFree), let size = value(StatusReport.diskSize) else { return nil }

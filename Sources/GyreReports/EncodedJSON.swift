@@ -1,10 +1,11 @@
-/// JSON in UTF-8, in chunks of bounded size. Pure value; safe from any thread.
+/// Encoded JSON in UTF-8, stored in chunks of bounded size.
 ///
-/// Escaping can make a text six times as long, so a long text is kept as it is and escaped one chunk at a time.
+/// Escaping can make a string six times as long, so a long string is stored unescaped and is escaped one chunk at a
+/// time.
 package struct EncodedJSON: Sendable {
     private enum Chunk: Sendable {
         case encoded([UInt8])
-        /// These UTF-8 bytes of a text, which are not escaped yet.
+        /// A range of the UTF-8 bytes of a string, not yet escaped.
         case text(String, Range<Int>)
     }
 
@@ -16,10 +17,9 @@ package struct EncodedJSON: Sendable {
     private var closedBytes = 0
     private var open: [UInt8] = []
 
-    /// An empty one.
     package init() {}
 
-    /// About how much memory it takes.
+    /// The approximate memory usage.
     package var storedBytes: Int { self.closedBytes + self.open.count }
 
     /// The number of chunks, which is at least one. The last may be empty.
@@ -100,7 +100,7 @@ package struct EncodedJSON: Sendable {
 
     private mutating func closeChunk() {
         guard !self.open.isEmpty else { return }
-        // The copy has none of the spare capacity.
+        // Copy the bytes to drop the buffer's spare capacity.
         self.closed.append(.encoded(self.open.withUnsafeBufferPointer { Array($0) }))
         self.closedBytes += self.open.count
         self.open.removeAll(keepingCapacity: true)
@@ -138,7 +138,8 @@ package struct EncodedJSON: Sendable {
     }
 }
 
-/// A list whose elements are encoded as they are appended. A tree of many small elements takes far more memory.
+/// A JSON array whose elements are encoded as they are appended. A `JSONText` tree of many small elements would take
+/// far more memory.
 package struct JSONList {
     private var encoded = EncodedJSON()
     /// The number of elements.

@@ -6,12 +6,12 @@ extension Explanation {
     /// The document of `gyre explain --json`.
     package func json(bucket: String, key: String) -> JSONText { self.json(bucket: bucket, key: ("key", .text(key))) }
 
-    /// As the other, with the field of a key that may be no text.
+    /// Takes the key as a JSON field, so that it can be binary.
     package func json(bucket: String, key: (String, JSONText)) -> JSONText {
         self.json(bucket: ("bucket", .text(bucket)), key: key)
     }
 
-    /// As the others, where the bucket may be no text either.
+    /// Takes both the bucket and the key as JSON fields, so that either can be binary.
     package func json(bucket: (String, JSONText), key: (String, JSONText)) -> JSONText {
         .object([
             bucket, key,

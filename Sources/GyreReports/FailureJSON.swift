@@ -1,10 +1,11 @@
 package import GyreClient
 
 extension GyreError {
-    /// The shape of any failure (docs/reference/cli.md). The hint suits HTTP: it names no command-line flag.
+    /// The error in the standard JSON form (docs/reference/cli.md). The hint is meant for HTTP clients, so it names no
+    /// command-line flag.
     package var json: JSONText { self.json(hint: self.httpHint) }
 
-    /// As `json`, for whoever types `gyre` commands.
+    /// Like `json`, but with the hint for users of the `gyre` command.
     package var commandJSON: JSONText { self.json(hint: self.commandHint) }
 
     private var httpHint: String {
@@ -32,7 +33,8 @@ extension GyreError {
 }
 
 extension JSONText {
-    /// The same shape for a failure that no node was asked about: one word for what it is, and the line for a person.
+    /// The standard JSON form of an error that did not come from a node. `word` is the error code, and `message` is the
+    /// human-readable text.
     package static func failure(_ word: String, _ message: String, mayHaveHappened: Bool = false) -> JSONText {
         .object([
             ("error", .text(word)), ("message", .text(message)), ("needed", .null), ("got", .null),

@@ -1,24 +1,25 @@
 import GyreBase
 import GyreMembership
 
-/// Which versions of Gyre run, and how far back an operator can go.
+/// The versions of Gyre that the nodes run, and the oldest version to which the cluster can be rolled back.
 struct FormatSummary {
-    /// What all members read.
+    /// The newest format that all members support.
     private let readByAll: FormatVersion
-    /// Members that run an older program than others: while there are any, an upgrade is under way.
+    /// The members that run an older version than others. If there are any, an upgrade is in progress.
     private let older: [MemberRecord]
-    /// Those of them that read less than others: new forms of records and messages wait for them.
+    /// The members that support an older format than others. New record and message formats stay disabled until these
+    /// are upgraded.
     private let late: [MemberRecord]
-    /// The oldest program that opens every data directory; nil when none does that is older than the newest that runs.
+    /// The oldest version that can open every data directory. Nil if that is not older than the newest running version.
     private let oldest: (version: String, format: FormatVersion)?
-    /// Whether the disks go to a newer format by themselves when the last node is upgraded.
+    /// Whether the disks switch to a newer format automatically when the last node is upgraded.
     private let isFinal: Bool
     /// The names of the members that hold the current format.
     private let holders: [String]
     /// The newest format that any disk has adopted.
     private let diskFormat: FormatVersion
 
-    /// Nil without members.
+    /// Returns nil if there are no members.
     init?(_ rows: [StatusSummary.Row]) {
         let members = rows.filter { $0.state != "removed" }.map(\.record)
         guard let newest = members.max(by: { Self.isOlder($0.softwareVersion, $0.format, than: $1) }),
@@ -36,14 +37,14 @@ struct FormatSummary {
         self.oldest = needed.firstRelease.flatMap { Self.isOlder($0, needed, than: newest) ? ($0, needed) : nil }
     }
 
-    /// The format decides first, since builds of several formats call themselves 0.1.0.
+    /// Formats are compared first, because builds with several different formats all report version 0.1.0.
     private static func isOlder(_ version: String, _ format: FormatVersion, than other: MemberRecord) -> Bool {
         func numbers(_ version: String) -> [Int] { version.split(separator: ".").map { Int($0) ?? 0 } }
         guard format == other.format else { return format < other.format }
         return numbers(version).lexicographicallyPrecedes(numbers(other.softwareVersion))
     }
 
-    /// For people; nil unless an upgrade is under way or the format is held.
+    /// The human-readable summary, or nil unless an upgrade is in progress or the format is held.
     var text: String? {
         let sentences = [self.upgradeText, self.holdText].compactMap(\.self)
         guard !sentences.isEmpty else { return nil }
@@ -68,7 +69,7 @@ struct FormatSummary {
             + "until you run 'gyre settings set hold-format=off'"
     }
 
-    /// For programs, with or without an upgrade.
+    /// The summary as JSON. Unlike `text`, it is present even without an upgrade.
     var json: JSONText {
         .object([
             ("read_by_all", .unsigned(UInt64(self.readByAll.rawValue))),
@@ -81,6 +82,7 @@ struct FormatSummary {
 }
 
 extension StatusSummary {
-    /// Who still runs an older version and how far back one can go, in one line; nil when all run the same and none holds its format.
+    /// One line that names the nodes with an older version and the possible rollback. Nil if all nodes run the same
+    /// version and none holds its format.
     package var versions: String? { FormatSummary(self.rows)?.text }
 }

@@ -2,7 +2,8 @@ import GyreInquiries
 import GyreMembership
 
 extension StatusSummary {
-    /// What nodes without a cluster wait for. Nodes that wait for the same thing share a sentence.
+    /// Reports what the nodes that have not yet formed or joined a cluster are waiting for. Nodes that wait for the
+    /// same thing share a sentence.
     static func foundingWaits(_ rows: [Row]) -> [String] {
         let waits = rows.compactMap { row in row.awaited.map { (name: row.record.name, awaited: $0) } }
         return Dictionary(grouping: waits, by: \.awaited).map { awaited, alike in
@@ -12,7 +13,7 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// Completes the sentence "NAME is waiting for". A seed that refuses the node has a sentence of its own.
+    /// Completes the sentence "NAME is waiting for". A seed that refuses the node is reported separately.
     fileprivate var awaited: String? {
         guard let wait = self.foundingWait else { return nil }
         if wait.seeds.isEmpty, let count = wait.foundersMin {

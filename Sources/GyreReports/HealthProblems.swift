@@ -28,7 +28,7 @@ extension StatusSummary {
         let owners = rows.filter { $0.record.state.ownsRanges }
         let available = owners.filter { !$0.isLost && $0.healthFault != .stalledDisk }
         let needed = Int(clamping: rows.compactMap { $0.counter(StatusReport.quorumNodes) }.min() ?? 0)
-        // A cluster that has too few members has a sentence of its own.
+        // A cluster with too few members is reported separately.
         guard owners.count >= needed else { return [] }
         if available.count < needed {
             return [
@@ -36,7 +36,7 @@ extension StatusSummary {
                     + "so requests with the default quorums fail"
             ]
         }
-        // Each node counts the owners that it reaches, so the lowest count is that of the best-connected node.
+        // Each node counts from its own view, so the lowest count comes from the best-connected node.
         let reporting = available.filter { $0.report != nil }
         let partitions = reporting.map { $0.counter(StatusReport.partitionsWithoutMajority) ?? 0 }.min() ?? 0
         guard partitions > 0, let total = reporting.first?.report?.partitionCount else { return [] }
@@ -48,16 +48,16 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// Why the member is degraded. The last label of a member that is lost or removed no longer describes it.
+    /// Why the member is degraded. Nil for a lost or removed member, whose last reported fault is outdated.
     package var healthFault: HealthFault? { self.isLost || self.state == "removed" ? nil : self.record.healthFault }
 
-    /// Whether it directs its clients to other nodes; nil when it does not say.
+    /// Whether the node directs its clients to other nodes, or nil if it does not report this.
     var shedsClients: Bool? { self.counter(StatusReport.shedsClients).map { $0 > 0 } }
 
-    /// The keys that it stores; nil when it or its disk did not answer.
+    /// The number of keys that the node stores, or nil if the node or its disk did not respond.
     package var keys: UInt64? { self.report.flatMap { $0.hasDiskFigures ? $0.keys : nil } }
 
-    /// The size of its store; nil when it or its disk did not answer.
+    /// The size of the node's store, or nil if the node or its disk did not respond.
     package var diskBytes: UInt64? { self.report.flatMap { $0.hasDiskFigures ? $0.diskBytes : nil } }
 
     fileprivate func counter(_ name: String) -> UInt64? { self.report?.counters.first { $0.name == name }?.value }

@@ -1,40 +1,40 @@
 package import GyreInquiries
 
-/// The keys that the clients of all nodes have asked for most in the last seconds. Pure value.
+/// The most requested keys of the last few seconds, across all nodes.
 package struct HotKeys: Sendable {
-    /// One key, over all nodes.
+    /// The statistics of one key, summed over all nodes.
     package struct Key: Sendable {
         package let bucket: [UInt8]
         package let key: [UInt8]
-        /// Requests in the seconds that nodes look back.
+        /// The number of reads in the sampling window.
         package fileprivate(set) var reads: UInt64 = 0
         package fileprivate(set) var writes: UInt64 = 0
         package fileprivate(set) var readsPerSecond = 0.0
         package fileprivate(set) var writesPerSecond = 0.0
         fileprivate var variance = 0.0
 
-        /// Reads and writes.
+        /// Reads and writes per second.
         package var perSecond: Double { self.readsPerSecond + self.writesPerSecond }
 
-        /// Whether the estimate is three times its standard error. Among many keys that are asked for alike, chance puts some into the sample a
-        /// few times, and they would look far hotter than they are.
+        /// Whether the estimate is at least three times its standard error. If many keys are requested equally often,
+        /// some are sampled several times by chance and would look far hotter than they are.
         fileprivate var standsOut: Bool { Double(self.reads &+ self.writes) >= 3 * self.variance.squareRoot() }
     }
 
-    /// The hottest first.
+    /// The keys, hottest first.
     package let keys: [Key]
-    /// How far nodes look back.
+    /// The length of the sampling window.
     package let seconds: Double
-    /// Requests for all keys.
+    /// The request rate for all keys together.
     package let requestsPerSecond: Double
     package let missing: [MissingNode]
 
-    /// Adds up what the nodes have seen, and keeps `count` keys.
+    /// Sums the samples of the nodes, and keeps the hottest `count` keys.
     package init(_ cluster: ClusterAnswers<HotKeysQuestion.Answer>, count: Int) {
         var found: [[[UInt8]]: Key] = [:]
         var (longest, requestsPerSecond) = (0.0, 0.0)
         for (_, answer) in cluster.answers {
-            // A node that has just started has seen too little for a rate.
+            // Use at least one second, because a node that has just started has too few samples for a rate.
             let seconds = max(1, Double(answer.milliseconds) / 1_000)
             longest = max(longest, seconds)
             requestsPerSecond += Double(answer.requests) / seconds

@@ -5,24 +5,22 @@ package import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// What one member said to a question, or why it said nothing.
+/// One member's answer to a question, or the error that prevented it.
 package struct MemberAnswer<Answer: Sendable>: Sendable {
-    /// Who was asked.
     package let member: MemberRecord
-    /// What came of it.
     package let result: Result<Answer, GyreError>
 
-    /// Joins the two.
     package init(member: MemberRecord, result: Result<Answer, GyreError>) {
         self.member = member
         self.result = result
     }
 }
 
-/// Questions to the processes of a cluster.
+/// Administrative queries to the node processes of a cluster.
 extension GyreClient {
-    /// Asks every member that is not removed, all at once; by name.
-    /// - Throws: when no node answers, or the user may not ask.
+    /// Queries all members concurrently, except removed ones, and returns their answers sorted by name.
+    ///
+    /// - Throws: if no node responds, or if the user lacks the permission.
     package func inquire<Asked: Question>(
         _ question: Asked, timeout: Duration
     ) async throws(GyreError) -> [MemberAnswer<Asked.Answer>] {

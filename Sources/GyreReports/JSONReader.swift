@@ -1,7 +1,7 @@
 package import NIOCore
 
-/// Reads a JSON document in UTF-8 in one pass. `JSONDecoder` tells the type of a value only by an error, and each of those costs as much as the
-/// value is deep.
+/// Parses a UTF-8 JSON document in one pass. `JSONDecoder` is avoided because it reveals the type of a value only by
+/// throwing errors, and the cost of each error grows with the nesting depth.
 package struct JSONReader {
     private static let depthMax = 128
     private static let escapes = Dictionary(
@@ -10,7 +10,7 @@ package struct JSONReader {
     private var rest: ArraySlice<UInt8>
     private let keepsDigits: Bool
     private let isStrict: Bool
-    /// Below zero once the document has too many values.
+    /// How many more values may be read. It is negative once the document has exceeded the limit.
     package private(set) var valuesLeft: Int
     /// How many bytes were read.
     package var offset: Int { self.rest.startIndex }
@@ -24,13 +24,13 @@ package struct JSONReader {
         self.valuesLeft = valuesMax
     }
 
-    /// Nil for bytes that are no document.
+    /// Parses a document. Returns nil if it is not valid JSON.
     package static func read(_ bytes: ByteBuffer) -> JSONText? {
         var reader = JSONReader(Array(buffer: bytes))
         return reader.document()
     }
 
-    /// The same for its own bytes.
+    /// Parses the reader's bytes. Returns nil if they are not valid JSON.
     package mutating func document() -> JSONText? {
         if !self.isStrict { _ = self.take("\u{FEFF}") }
         let value = self.value(depth: 0)
@@ -63,7 +63,7 @@ package struct JSONReader {
         return self.take("false") ? .bool(false) : self.number()
     }
 
-    /// A comma may follow the last one, unless the reader is strict.
+    /// Parses the items of an array or object. A trailing comma is allowed unless the reader is strict.
     private mutating func items<Item>(until end: StaticString, _ item: (inout JSONReader) -> Item?) -> [Item]? {
         var items: [Item] = []
         // After a comma, a strict reader expects another item.
@@ -75,7 +75,7 @@ package struct JSONReader {
         return items
     }
 
-    /// One such as `1.0` is whole, as far as a double tells that exactly.
+    /// Parses a number. A number such as `1.0` becomes an integer if a `Double` represents it exactly.
     private mutating func number() -> JSONText? {
         let bytes = self.rest.prefix { (48...57).contains($0) || "+-.eE".utf8.contains($0) }
         guard !self.isStrict || Self.isStandardNumber(bytes) else { return nil }
@@ -109,7 +109,7 @@ package struct JSONReader {
         return rest.isEmpty
     }
 
-    /// What follows a quotation mark.
+    /// Parses a string whose opening quotation mark has been consumed.
     private mutating func text() -> String? {
         var bytes: [UInt8] = []
         while let byte = self.rest.popFirst(), byte >= 32 {
@@ -128,7 +128,7 @@ package struct JSONReader {
         return nil
     }
 
-    /// What `u` and four digits stand for, or two of those.
+    /// Parses a `\uXXXX` escape or a surrogate pair of them. The first backslash has been consumed.
     private mutating func scalar() -> Unicode.Scalar? {
         guard let first = self.unit() else { return nil }
         guard UTF16.isLeadSurrogate(first) else { return Unicode.Scalar(first) }

@@ -1,22 +1,19 @@
 import FoundationEssentials
 
-/// A JSON document to be written (RFC 8259); keys stay in the order given, so that output can be compared as text.
+/// A JSON value (RFC 8259). Object keys keep their given order, so that output can be compared as text.
 ///
-/// Pure value; safe from any thread. Text that is no UTF-8 was replaced by whoever made a `String` of it.
+/// Strings are always valid UTF-8, because invalid bytes were replaced when the `String` was created.
 package enum JSONText: Sendable {
-    /// Absent.
     case null
-    /// `true` or `false`.
     case bool(Bool)
-    /// A whole number, written in full; readers that only know doubles must be told so in the documentation.
+    /// An integer, written with all its digits. The documentation must point this out for parsers that support only
+    /// doubles.
     case integer(Int64)
-    /// A count.
+    /// An unsigned integer.
     case unsigned(UInt64)
-    /// A finite number; anything else is written as null.
+    /// A floating-point number. Infinity and NaN are written as null.
     case number(Double)
-    /// Text.
     case text(String)
-    /// A list.
     case list([JSONText])
     /// Names and values, in order.
     case object([(String, JSONText)])
@@ -38,7 +35,8 @@ package enum JSONText: Sendable {
 package func base64(_ bytes: some Sequence<UInt8>) -> String { Data(bytes).base64EncodedString() }
 
 extension JSONText {
-    /// The field of a name that clients chose: text as it is, other bytes in Base64 under a name of their own.
+    /// Creates the field for a name that a client chose. Valid UTF-8 is written under `name`, and other bytes are
+    /// written in Base64 under `<name>_base64`.
     package static func field(_ name: String, bytes: some Sequence<UInt8>) -> (String, JSONText) {
         String(validating: bytes, as: UTF8.self).map { (name, .text($0)) } ?? ("\(name)_base64", .text(base64(bytes)))
     }

@@ -2,11 +2,11 @@ package import GyreClient
 package import GyreInquiries
 import GyreMessages
 
-/// The long work that goes on in a cluster, and its last backup. Pure value.
+/// The background jobs that are running in a cluster, and its last backup.
 package struct JobsSummary: Sendable {
-    /// Each with the node that does it, or with those that take part.
+    /// The jobs, each with the node that runs it or the nodes that take part in it.
     package let jobs: [(node: String, job: Job)]
-    /// The newest that any node knows of, with how long ago it ended.
+    /// The newest backup that any node knows of, and how long ago it ended.
     package let lastBackup: (noted: NotedBackup, secondsAgo: UInt64)?
     package let missing: [MissingNode]
 
@@ -15,10 +15,10 @@ package struct JobsSummary: Sendable {
         JobsSummary(try ClusterAnswers(await client.inquire(JobsQuestion(), timeout: timeout)))
     }
 
-    /// Joins the answers, so that what several nodes take part in is one job.
+    /// Combines the answers, so that work in which several nodes take part appears as one job.
     package init(_ cluster: ClusterAnswers<JobsQuestion.Answer>) {
         let nodeJobs = Self.each(\.jobs, in: cluster)
-        // A repair goes on without its coordinator.
+        // A repair continues even if its coordinator is gone.
         let parts = Self.each(\.repairParts, in: cluster).filter { part in !nodeJobs.contains { $0.1.id == part.1.id } }
         let shared = Self.grouped(Self.each(\.shared, in: cluster), by: \.kind).map { nodes, jobs in
             var job = jobs[0]
@@ -43,7 +43,7 @@ package struct JobsSummary: Sendable {
         cluster.answers.flatMap { node, answer in parts(answer).map { (node, $0) } }
     }
 
-    /// The parts that belong together with the names of their nodes, in the order in which they first come.
+    /// Groups the parts by subject, in order of first appearance. Each group comes with the names of its nodes.
     private static func grouped<Part, Subject: Hashable>(
         _ parts: [(String, Part)], by subject: (Part) -> Subject
     ) -> [(String, [Part])] {
@@ -53,7 +53,7 @@ package struct JobsSummary: Sendable {
         }
     }
 
-    /// Nil for one that has covered the ring, or was given up.
+    /// Combines the parts of a bucket clear. Returns nil if the clear has covered the whole ring or was abandoned.
     private static func clear(_ parts: [JobsQuestion.ClearPart]) -> Job? {
         let positions = parts.reduce(0) { min(ListPosition.count, $0 + min(ListPosition.count, $1.positions)) }
         guard positions < ListPosition.count, parts.contains(where: \.isActive) else { return nil }
@@ -66,7 +66,6 @@ package struct JobsSummary: Sendable {
             unit: "keys", milliseconds: parts.map(\.milliseconds).max())
     }
 
-    /// For programs.
     package var json: JSONText {
         func text(_ text: String?) -> JSONText { text.map(JSONText.text) ?? .null }
         func number(_ number: UInt64?) -> JSONText { number.map(JSONText.unsigned) ?? .null }

@@ -5,7 +5,7 @@ import GyreMembership
 import GyreMessages
 
 extension GyreClient {
-    /// Those among `buckets` whose collections may become large. A bucket that cannot be inspected is left out, so
+    /// Returns the subset of `buckets` that allows large collections. A bucket that cannot be inspected is omitted, so
     /// that the lower limit applies to it.
     package func allowingLargeCollections(_ buckets: [String], timeout: Duration) async -> Set<String> {
         guard let status = try? await self.gatherStatus(),

@@ -5,22 +5,21 @@ package import GyreInquiries
 import GyreMembership
 import NIOCore
 
-/// The keys that take the most room in the whole cluster. Pure value.
+/// The largest keys in the whole cluster.
 package struct LargestKeys: Sendable {
-    /// One of them.
     package typealias Key = LargestKeysQuestion.Key
 
-    /// The most that can be asked for.
+    /// The maximum number of keys that can be requested.
     package static let countMax = LargestKeysQuestion.countMax
-    /// Keys with fewer bytes are never among them.
+    /// Keys smaller than this are never listed.
     package static let bytesLeast = 1 << 10
 
-    /// The largest first.
+    /// The keys, largest first.
     package let keys: [Key]
-    /// Why one may be missing, a sentence each.
+    /// The reasons why keys may be missing, one sentence each.
     package let warnings: [String]
 
-    /// Asks every member. Of the copies of a key the largest counts.
+    /// Queries every member. The size of a key is the size of its largest replica.
     package static func gather(
         _ client: GyreClient, count: Int = 10, timeout: Duration
     ) async throws(GyreError) -> LargestKeys {
@@ -56,7 +55,6 @@ package struct LargestKeys: Sendable {
         return LargestKeys(keys: Array(keys.prefix(count)), warnings: warnings)
     }
 
-    /// For programs.
     package var json: JSONText {
         let keys = self.keys.map { key in
             JSONText.object([

@@ -3,9 +3,9 @@ import GyreInquiries
 import GyreMembership
 import GyreMessages
 
-/// Who cannot reach whom, and why. Members that are down have sentences of their own.
+/// Reports which nodes cannot reach which others, and why. Members that are down are reported separately.
 struct LinkProblems {
-    /// Names in one list; the rest is counted.
+    /// The maximum number of names in a list. Further names are only counted.
     private static let namesMax = 8
 
     private let rows: [StatusSummary.Row]
@@ -15,7 +15,7 @@ struct LinkProblems {
     /// The sentences: seeds first, then members in the order of the rows.
     var texts: [String] { self.rows.flatMap(self.seeds) + self.members + self.rows.compactMap(self.foreignNode) }
 
-    /// A seed that is down is no news, unless the node waits for it.
+    /// Reports problems with the node's seeds. A seed that is down is reported only if the node is waiting for it.
     private func seeds(of row: StatusSummary.Row) -> [String] {
         let name = row.record.name
         return row.faults.filter { $0.node == nil }.compactMap { fault in
@@ -44,10 +44,11 @@ struct LinkProblems {
 
     private static let certificateAdvice = "compare the certificates and CA files with 'gyre certs show'"
 
-    /// Nodes that fail in the same way at the same members.
+    /// Nodes that fail to reach the same members for the same reason.
     private struct Group {
         let sources: [String]
-        /// What they are refused with; nil where nothing answers, for which each system has its own words.
+        /// The reason for the refusal. Nil if there is no response, because the error text for that varies between
+        /// systems.
         let refusal: String?
         let isCutOff: Bool
         var faults: [LinkFault]
@@ -62,7 +63,7 @@ struct LinkProblems {
         var groups: [Group] = []
         for row in self.rows where row.state != "down" {
             let failed = faults[row.record.node.rawValue, default: []].filter { !$0.fault.isAddressTaken }
-            // One that has stopped a moment ago is not held for dead yet, and the network is not to blame.
+            // A node that has just stopped is not yet considered dead. Do not report it as a network problem.
             if row.report == nil, !row.isLost, failed.count(where: { !$0.fault.isRefusal }) == answering { continue }
             let seen = Dictionary(grouping: failed) { $0.fault.isRefusal ? $0.fault.reason : nil }
             for (refusal, alike) in seen.sorted(by: { $0.key ?? "" < $1.key ?? "" }) {

@@ -4,11 +4,11 @@ import GyreInquiries
 import GyreMembership
 import GyreMessages
 
-/// What is wrong with the members of a cluster, a sentence each, with the command that helps.
+/// Describes the problems of a cluster's members, each in one sentence with the command that fixes it.
 struct MemberProblems {
     /// All members that were not removed.
     private let rows: [StatusSummary.Row]
-    /// N; 0 when nobody answered.
+    /// N, or 0 if no node responded.
     private let replicas: Int
 
     init(_ rows: [StatusSummary.Row], replicas: Int) {
@@ -16,7 +16,7 @@ struct MemberProblems {
         self.replicas = replicas
     }
 
-    /// What commands take for a member: its name, or its NodeID where several have that name.
+    /// The argument that identifies a member in a command: its name, or its node ID if several members share the name.
     func argument(for record: MemberRecord) -> String {
         self.rows.count { $0.record.name == record.name } > 1 ? record.node.description : record.name
     }
@@ -31,7 +31,7 @@ struct MemberProblems {
         switch row.state {
         case "down": return self.down(row)
         case "unreachable":
-            // Its peers say why, unless only this client has heard from it.
+            // Its peers' link faults explain this, unless only this client has heard from the node.
             let isExplained = self.rows.contains { other in
                 other.faults.contains { $0.node == row.record.node.rawValue && $0.isRefusal }
             }
@@ -49,7 +49,7 @@ struct MemberProblems {
             return late.isEmpty
                 ? "\(name) is joining" : "\(name) is joining and is waiting for \(late.joined(separator: ", "))"
         default:
-            // Peers relay no requests to a node with a stalled disk, and that node has a sentence of its own.
+            // Peers relay no requests to a node with a stalled disk. That node is reported separately.
             return row.report == nil && row.healthFault != .stalledDisk ? self.silent(row) : nil
         }
     }
@@ -59,7 +59,8 @@ struct MemberProblems {
             + "machine, or with --node \(row.record.address)"
     }
 
-    /// The node that started with an empty disk under the name of a dead one, and waits for its place.
+    /// The node that was started with an empty disk and the name of the dead node in `row`, and is waiting to replace
+    /// it.
     private func successor(of row: StatusSummary.Row) -> MemberRecord? {
         let namesakes = self.rows.filter { $0.record.name == row.record.name && $0.record.node != row.record.node }
         guard row.record.state.ownsRanges, namesakes.count == 1, namesakes[0].state == "joining" else { return nil }
@@ -92,7 +93,7 @@ struct MemberProblems {
         return "\(node) is down: start it, or if it is permanently lost, \(first)run 'gyre remove \(argument)'"
     }
 
-    /// Living nodes with one name.
+    /// Reports running nodes that share a name.
     private var namesakes: [String] {
         let living = self.rows.filter { !$0.isLost }
         return Set(living.map(\.record.name)).sorted().compactMap { name in
@@ -107,7 +108,7 @@ struct MemberProblems {
 
     private var missing: [String] {
         let owners = self.rows.count { $0.record.state.ownsRanges }
-        // A node that its seed refuses lacks its cluster, and not more nodes.
+        // A node whose seed refuses it needs to reach its cluster. Adding more nodes would not help.
         let isRefused = self.rows.contains { $0.faults.contains { $0.node == nil && $0.isRefusal } }
         let isFounding = self.rows.contains { $0.foundingWait != nil }
         guard owners < self.replicas, !isRefused, !isFounding else { return [] }
@@ -119,7 +120,8 @@ struct MemberProblems {
         ]
     }
 
-    /// More empty nodes do not help here. A node that has lost its store only joins a cluster, and never forms one.
+    /// The message for a cluster without owners. Adding empty nodes does not help, because a node that has lost its
+    /// store can join a cluster but never forms one.
     private var noOwners: String {
         guard !self.rows.isEmpty, self.rows.allSatisfy({ $0.record.replaces != nil }) else {
             return "no node owns any partitions yet"

@@ -4,25 +4,26 @@ import GyreInquiries
 import GyreMembership
 import GyreMessages
 
-/// Who reaches whom, and what follows for members that gave no report. Pure value.
+/// Determines which nodes reach each other, and what that implies for members that sent no report.
 ///
-/// Each side of a partition holds the other for dead, so that opinion alone proves nothing.
+/// Each side of a network partition considers the other side dead, so gossip alone does not prove that a node is down.
 struct Reachability {
-    /// What can be said of one member.
+    /// The conclusion about one member.
     enum Verdict {
-        /// It answers, or not all that answer have given it up.
+        /// The member responds, or at least one responding node does not consider it dead.
         case present
-        /// Nobody has a link to it, but something answers at its address.
+        /// No node has a connection to the member, but a process responds at its address.
         case refusing
-        /// Nothing comes from it, and those that answer may be one side of a partition.
+        /// The member is silent, and the responding nodes may be just one side of a network partition.
         case cutOff
-        /// Nothing listens at its address; but so many are missing that a firewall may be what says so.
+        /// Nothing listens at the member's address. However, so many members are missing that a firewall may be
+        /// rejecting the connections.
         case stopped
-        /// It is down, and may be removed if it does not come back.
+        /// The member is down, and may be removed if it does not come back.
         case down
     }
 
-    /// By node that answered: the members and seeds that it does not reach.
+    /// For each node that responded, the members and seeds that it cannot reach.
     private(set) var faults: [NodeID: [LinkFault]] = [:]
     private var verdicts: [NodeID: Verdict] = [:]
 
@@ -56,7 +57,7 @@ struct Reachability {
             if refuses, !present.contains(where: { $0.address == record.address }) {
                 self.verdicts[record.node] = .refusing
             } else if present.contains(where: { $0.name == record.name }) {
-                // Somebody has started a new disk in its place.
+                // A node with the same name has been started in its place with a new disk.
                 self.verdicts[record.node] = .down
             } else {
                 missing.append(record)
@@ -72,6 +73,5 @@ struct Reachability {
         }
     }
 
-    /// What can be said of `node`.
     func verdict(_ node: NodeID) -> Verdict { self.verdicts[node] ?? .present }
 }

@@ -3,28 +3,28 @@ import GyreInquiries
 import GyreMembership
 package import GyreMessages
 
-/// A region and its links, as `gyre region list`, status and the status page show them. Pure value.
+/// A region and its links, as `gyre region list`, `gyre status` and the status page show them.
 package struct RegionSummary: Sendable {
-    /// From this lag on somebody should look, in milliseconds.
+    /// The lag at which a link is reported as a problem, in milliseconds.
     private static let lagTolerated: UInt64 = 60_000
 
-    /// Nil for a cluster that is none.
+    /// The name of the region, or nil if the cluster has none.
     package private(set) var region: String?
-    /// Whether it is one, and no member has answered.
+    /// Whether the cluster is a region but no member answered the query.
     package private(set) var isUnknown = false
-    /// By name.
+    /// The links, sorted by region name.
     package private(set) var links: [LinkFigures] = []
     /// Why this region is no longer linked; nil if it is linked or never was.
     package private(set) var removal: RemovalCause?
-    /// Whether all nodes run with `--region-links off`, by which the operator accepts the removal.
+    /// Whether all nodes run with `--region-links off`, which is how the operator accepts the removal.
     private var isRemovalAccepted = false
-    /// Of buckets whose home was removed.
+    /// One sentence for each bucket whose home region was removed.
     private var homeProblems: [String] = []
 
-    /// That of a cluster without a region.
+    /// The summary for a cluster without a region.
     package init() {}
 
-    /// Asks the members that have one.
+    /// Queries the members that have a region.
     package init(_ status: ClusterStatus, _ client: GyreClient, timeout: Duration) async {
         let members = status.members(with: RegionsQuestion.counter)
         let answers = await client.answers(to: RegionsQuestion(), of: members, timeout: timeout)
@@ -55,7 +55,7 @@ package struct RegionSummary: Sendable {
         }
     }
 
-    /// One line for people.
+    /// A human-readable summary in one line.
     package var text: String? {
         guard let region = self.region else { return nil }
         var localText = "region \(region)"
@@ -69,7 +69,7 @@ package struct RegionSummary: Sendable {
         return ([localText] + links).joined(separator: "; ")
     }
 
-    /// What an operator should look at.
+    /// The problems that need an operator's attention.
     package var problems: [String] {
         if self.isUnknown { return ["no node reported its region before the timeout"] }
         return self.removalProblems + self.links.flatMap(Self.problems) + self.homeProblems
@@ -77,7 +77,7 @@ package struct RegionSummary: Sendable {
 
     private var removalProblems: [String] {
         guard let removal = self.removal, let region = self.region, !self.isRemovalAccepted else { return [] }
-        // The other regions still count a restored region as linked. For a copy, this step would remove the original.
+        // Only a restored region needs this, as others still link to it. For a copy, it would remove the original.
         let firstStep = removal == .putBack ? "First run 'gyre region remove \(region)' in another region. " : ""
         return [
             "\(removal.text(for: region)). Its writes do not reach any other region. \(firstStep)"
@@ -124,7 +124,7 @@ package struct RegionSummary: Sendable {
         return problems
     }
 
-    /// For programs.
+    /// The JSON fields.
     package var fields: [(String, JSONText)] {
         [
             ("region", self.region.map(JSONText.text) ?? .null), ("regions", .list(self.links.map(\.json))),
@@ -134,17 +134,17 @@ package struct RegionSummary: Sendable {
 }
 
 extension LinkFigures {
-    /// In seconds, with one decimal.
+    /// The replication lag in seconds, with one decimal.
     package var lagText: String { Self.text(ofLag: self.lagMilliseconds) }
 
-    /// The same for the incoming lag.
+    /// The incoming lag, in the same format as `lagText`.
     package var incomingLagText: String { self.incomingLagMilliseconds.map { Self.text(ofLag: $0) } ?? "unknown" }
 
     private static func text(ofLag milliseconds: UInt64) -> String {
         "\(milliseconds / 1_000).\(milliseconds % 1_000 / 100)s"
     }
 
-    /// What the link is at work on besides the log; empty for nothing.
+    /// The link's pending work other than sending the change log. Empty if there is none.
     package var note: String {
         let parts = [("partitions to compare", self.uncompared), ("large keys throttled", self.pacedKeys)]
         return parts.filter { $1 > 0 }.map { "\($0): \($1)" }.joined(separator: ", ")

@@ -4,7 +4,7 @@ import GyreInquiries
 import GyreMessages
 import NIOCore
 
-/// What explains the counts of a repair. Each field is nil if it could not be determined. Pure value.
+/// Details that explain the counts of a repair. Each field is nil if it could not be determined.
 package struct RepairDetails: Sendable {
     var isDry: Bool?
     var duration: Duration?
@@ -24,7 +24,7 @@ extension GyreClient {
         let repair = response.flatMap { try? JobsQuestion.answer(in: $0) }?.repair
         var details = RepairDetails(
             isDry: repair?.isDry ?? options?.isDry, duration: repair.map { .nanoseconds($0.nanoseconds) })
-        // Polling a running repair does not query every node.
+        // This check queries every node, so it is skipped when polling a running repair.
         if progress.isOver || options != nil, let bucket = repair?.bucket ?? options?.bucket,
             await self.isKnownEmpty(bucket)
         {

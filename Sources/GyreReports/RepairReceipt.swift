@@ -1,7 +1,7 @@
 import GyreBase
 package import GyreClient
 
-/// What a repair did, or has done so far, as a value. Pure; safe from any thread.
+/// The results of a finished repair, or the results so far of a running one.
 package struct RepairReceipt: Sendable {
     private let progress: RepairProgress
     private let details: RepairDetails
@@ -9,11 +9,11 @@ package struct RepairReceipt: Sendable {
     private let elapsed: Duration
     private let wasStopped: Bool
 
-    /// Joins the parts.
+    /// Creates a receipt from the latest progress report.
     /// - Parameters:
-    ///   - planned: the most comparisons that were ever planned.
-    ///   - elapsed: for how long it was watched. It is used if `details` has no duration.
-    ///   - wasStopped: whether this command stopped it.
+    ///   - planned: the highest number of planned comparisons seen so far.
+    ///   - elapsed: how long the caller watched the repair. It is used if `details` has no duration.
+    ///   - wasStopped: whether this command cancelled the repair.
     package init(
         _ progress: RepairProgress, _ details: RepairDetails, planned: UInt64 = 0, elapsed: Duration = .zero,
         wasStopped: Bool = false
@@ -22,19 +22,19 @@ package struct RepairReceipt: Sendable {
         self.planned = max(planned, progress.planned)
         self.details = details
         self.elapsed = details.duration ?? elapsed
-        // Comparisons that could not be done are counted, so those that nobody did were given up.
+        // Failed comparisons are counted too, so any that remain were cancelled.
         let wasGivenUp =
             progress.isOver && progress.silent.isEmpty && progress.compared &+ progress.failed < progress.planned
         self.wasStopped = wasStopped || wasGivenUp
     }
 
-    /// Whether it is over, and nothing that was planned was left out.
+    /// Whether the repair has finished all its planned comparisons.
     package var isComplete: Bool { self.progress.isComplete && !self.wasStopped }
 
-    /// Known once all nodes have told of their end.
+    /// The combined root hash after the repair. It is known only when all nodes have finished.
     private var rootsAfter: String? { self.progress.isOver ? hexadecimal(self.progress.rootsAfter) : nil }
 
-    /// What could not be done, a sentence each.
+    /// The failures, one sentence each.
     private var errors: [String] {
         var errors = self.progress.silent.map { "\($0) cannot be reached" }
         if self.progress.failed > 0 { errors.append("\(countText(self.progress.failed, "comparison")) failed") }
@@ -62,7 +62,7 @@ package struct RepairReceipt: Sendable {
         return notes
     }
 
-    /// The one word for how it stands.
+    /// The state of the repair, as one word.
     private var state: String {
         if self.wasStopped { return "cancelled" }
         if !self.progress.isOver { return "running" }
@@ -71,7 +71,7 @@ package struct RepairReceipt: Sendable {
 
     private var seconds: Double { self.elapsed.roundedSeconds }
 
-    /// For people.
+    /// The receipt as human-readable lines.
     package var lines: [String] {
         let counts = self.progress
         var last = self.state
@@ -96,7 +96,6 @@ package struct RepairReceipt: Sendable {
         ] + remarks + [last]
     }
 
-    /// For programs.
     package var json: JSONText {
         let counts = self.progress
         return .object([

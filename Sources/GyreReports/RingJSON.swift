@@ -3,7 +3,7 @@ import GyreMembership
 package import GyreMessages
 
 extension StatusReport {
-    /// The members that own a part of the ring, by name.
+    /// The members that own a part of the ring, sorted by name.
     package var ringOwners: [MemberView] {
         self.members.filter { $0.ownedSlots > 0 }.sorted { $0.record.name < $1.record.name }
     }
@@ -48,7 +48,7 @@ extension LocationReport {
         self.json(bucket: bucket, key: ("key", .text(key)), report)
     }
 
-    /// The same with the field of a key that may be no text.
+    /// Takes the key as a JSON field, so that it can be binary.
     package func json(bucket: String, key: (String, JSONText), _ report: StatusReport) -> JSONText {
         let list = self.namedOwners(report).map { owner in
             JSONText.object([

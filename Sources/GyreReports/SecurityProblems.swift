@@ -3,10 +3,11 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// The notice for nodes that do not say when their renewal is due, in milliseconds: 14 days.
+    /// How long before expiry a certificate is reported if its node does not say when renewal is due: 14 days, in
+    /// milliseconds.
     private static let certificateLeft: UInt64 = 14 * 86_400_000
 
-    /// Certificates that end soon, and renewed ones that cannot be used.
+    /// Reports certificates that expire soon, and renewed certificates that cannot be used.
     static func endingCertificates(_ rows: [Row]) -> [String] {
         rows.flatMap { row -> [String] in
             let name = row.record.name
@@ -41,8 +42,9 @@ extension StatusSummary {
         return "expires within a minute"
     }
 
-    /// Which nodes talk to everybody on the network, and what cures that; nil when none does. Many clusters are meant to be so, behind a
-    /// firewall, so it is no problem that monitoring should wake somebody for.
+    /// Names the nodes that lack encryption, authentication or a seccomp filter for scripts, and the remedy. Nil if
+    /// there are none. Many clusters run like this deliberately behind a firewall, so it does not count as a problem
+    /// for monitoring.
     static func openness(_ rows: [Row]) -> String? {
         func names(_ bit: UInt64) -> String {
             rows.filter { $0.counter(StatusReport.openToOthers) & bit != 0 }.map(\.record.name).joined(separator: ", ")
@@ -63,6 +65,6 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// A counter of the node itself; 0 when it does not say.
+    /// A counter from the node's report, or 0 if it is absent.
     fileprivate func counter(_ name: String) -> UInt64 { self.report?.counters.first { $0.name == name }?.value ?? 0 }
 }

@@ -3,13 +3,12 @@ package import GyreClient
 package import GyreInquiries
 import GyreMembership
 
-/// The settings in force on each node: what `gyre settings` and the status page show. Pure value.
+/// The current settings of each node, as `gyre settings` and the status page show them.
 package struct SettingsSummary: Sendable {
-    /// The nodes on which one setting has one value, from one origin.
+    /// The nodes on which a setting has the same value and origin.
     package struct Row: Sendable {
-        /// That setting.
         package let setting: Setting
-        /// Their names.
+        /// The names of the nodes.
         package fileprivate(set) var nodes: [String]
     }
 
@@ -17,7 +16,7 @@ package struct SettingsSummary: Sendable {
     package let answers: [MemberAnswer<SettingsQuestion.Answer>]
     private let names: Set<String>?
 
-    /// Only the settings of these names; nil for all.
+    /// Limits the summary to the settings in `names`, unless that is nil.
     package init(_ answers: [MemberAnswer<SettingsQuestion.Answer>], only names: Set<String>? = nil) {
         self.answers = answers
         self.names = names
@@ -28,7 +27,7 @@ package struct SettingsSummary: Sendable {
         SettingsSummary(try await client.inquire(SettingsQuestion(), timeout: timeout))
     }
 
-    /// By the names of the settings.
+    /// The rows, sorted by setting name.
     package var rows: [Row] {
         var rows: [String: [Row]] = [:]
         for answer in self.answers {
@@ -46,7 +45,6 @@ package struct SettingsSummary: Sendable {
         return rows.sorted { $0.key < $1.key }.flatMap(\.value)
     }
 
-    /// For programs.
     package var json: JSONText {
         let nodes = self.answers.map { $0.json(with: [("settings", .list(self.settings(of: $0).map(\.json)))]) }
         return .object([("nodes", .list(nodes))])
@@ -68,7 +66,7 @@ extension Setting {
 }
 
 extension MemberAnswer {
-    /// Who was asked and why it said nothing, if so, and then `fields`.
+    /// A JSON object with the member's name, node ID and error, followed by `fields`.
     func json(with fields: [(String, JSONText)]) -> JSONText {
         let error: JSONText = if case .failure(let error) = self.result { error.json } else { .null }
         let first: [(String, JSONText)] = [

@@ -3,10 +3,11 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// Which nodes were started with an N that is not the cluster's any more, or with an R or W above it; nil for none. They do no harm.
+    /// Names the nodes that were started with an N that differs from the cluster's, or with an R or W above N. Nil if
+    /// there are none. Such settings are harmless.
     package var staleSettings: String? {
         let reports = self.rows.compactMap(\.report)
-        // During a change, and until a new node has heard of the ring, nodes differ in what they take for N.
+        // Nodes disagree about N during a ring change, and until a new node has learned the ring.
         guard let first = reports.first, !ClusterStatus(reports: reports).isRingChanging,
             reports.allSatisfy({ $0.replicas == first.replicas })
         else { return nil }

@@ -5,11 +5,13 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// Asks all members, and then what their reports leave open; `timeout` is for each of the two rounds.
-    /// - Throws: when no node answers.
+    /// Gathers the status of all members, and then sends follow-up queries for details. `timeout` applies to each of
+    /// the two rounds.
+    ///
+    /// - Throws: if no node responds.
     package static func gather(_ client: GyreClient, timeout: Duration) async throws(GyreError) -> StatusSummary {
         let status = try await client.gatherStatus(timeout: timeout, acceptsMissingFigures: true)
-        // When nobody answers these, the rest is worth showing all the same.
+        // These queries may fail, because the rest of the status is still worth showing.
         async let links = client.answers(
             to: LinksQuestion(), of: status.members(with: LinksQuestion.counter), timeout: timeout)
         async let waits = client.answers(
@@ -25,7 +27,7 @@ extension StatusSummary {
 }
 
 extension ClusterStatus {
-    /// Those whose report has that counter above 0.
+    /// The members that report a nonzero value for `counter`.
     func members(with counter: String) -> [MemberRecord] {
         self.members.filter {
             self.report(of: $0.node)?.counters.contains { $0.name == counter && $0.value > 0 } ?? false
@@ -34,7 +36,7 @@ extension ClusterStatus {
 }
 
 extension GyreClient {
-    /// What those members say that answer.
+    /// Sends `question` to `members`, and returns the answers of those that respond.
     func answers<Asked: Question>(to question: Asked, of members: [MemberRecord], timeout: Duration) async -> [NodeID:
         Asked.Answer]
     {

@@ -4,56 +4,54 @@ package import GyreInquiries
 package import GyreMembership
 package import GyreMessages
 
-/// What `gyre status` and the HTTP listener show, as a value: one row a member, and everything that an operator should look at.
-///
-/// Pure value; safe from any thread.
+/// The cluster status that `gyre status` and the HTTP listener show: one row per member, and the problems that need an
+/// operator's attention.
 package struct StatusSummary: Sendable {
     /// One member.
     package struct Row: Sendable {
-        /// All that its peers say of it, merged.
+        /// The member's record, merged from the views of all nodes.
         package let record: MemberRecord
         /// joining, normal, leaving, down, unreachable or removed.
         package let state: String
         /// Its fraction of all stored replicas, 0 to 1.
         package let share: Double
-        /// What it says itself; nil when it did not answer.
+        /// The member's own report, or nil if it did not respond.
         package let report: StatusReport?
-        /// What all nodes that answered keep for it.
+        /// The hints that the responding nodes store for this member.
         package let backlog: Backlog
-        /// Comparisons that remain until it has the writes that it missed and that no hint covers.
+        /// The number of comparisons left until the member has the missed writes that no hint covers.
         let catchUpComparisons: UInt64
-        /// Whether it may still run.
+        /// Whether the member may still be running.
         let verdict: Reachability.Verdict
-        /// The members and seeds that it does not reach.
+        /// The members and seeds that this member cannot reach.
         let faults: [LinkFault]
-        /// What it waits for before it founds a cluster; nil if it does not wait.
+        /// What the member is waiting for before it forms a cluster, or nil if it is not waiting.
         let foundingWait: FoundingQuestion.Answer?
-        /// Why it gave this client no report, if more is known than that.
+        /// The reason why the member sent this client no report, if one is known.
         let silence: String?
 
-        /// What moves to and from it.
+        /// The partition transfers to and from the member.
         package var transfer: Transfer? { self.report.map(Transfer.init) }
 
-        /// Whether it takes hints: it answers itself, and its peers do not believe it to be dead.
+        /// Whether the member can receive hints: it responds, and its peers do not consider it dead.
         var isUp: Bool { self.report != nil && self.record.liveness != .dead && self.state != "removed" }
 
-        /// Whether all that answer have given it up.
+        /// Whether all responding nodes consider the member dead.
         var isLost: Bool { self.verdict != .present }
 
-        /// Whether status may advise to remove it.
+        /// Whether the status may recommend removing the member.
         var mayBeRemoved: Bool { self.verdict == .down }
     }
 
-    /// Hints that wait for one node, summed over those who keep them.
+    /// The hints that are waiting for one node, summed over the nodes that store them.
     package struct Backlog: Sendable {
-        /// How many.
         package private(set) var count: UInt64 = 0
         /// Bytes of keys and records.
         package private(set) var bytes: UInt64 = 0
-        /// Whole seconds since the first of them was kept: no write that the node lacks for them is older.
+        /// The age of the oldest hint, in whole seconds. This bounds how far the node lags on hinted writes.
         package private(set) var lagSeconds: UInt64 = 0
 
-        /// From this lag on, hints wait for a reason that somebody should look at.
+        /// The lag at which waiting hints are reported as a problem.
         static let lagSecondsTolerated: UInt64 = 60
 
         init(of target: NodeID, in reports: [StatusReport]) {
@@ -65,34 +63,35 @@ package struct StatusSummary: Sendable {
         }
     }
 
-    /// One a member, by name.
+    /// One row per member, sorted by name.
     package let rows: [Row]
-    /// What an operator should look at, a sentence each; empty when all is well.
+    /// The problems that need an operator's attention, one sentence each. Empty if the cluster is healthy.
     package var problems: [String] { self.clusterProblems + (self.ignoresBackups ? [] : self.backups.problems) }
-    /// Whether an overdue backup is left out of `problems`, as for a restart that waits for healthy nodes.
+    /// Whether `problems` omits overdue backups, for example during a rolling restart that waits for healthy nodes.
     package var ignoresBackups = false
     /// The age and result of the last backups.
     package let backups: BackupSummary
     private let clusterProblems: [String]
     /// The cluster ID; nil while no node that answered has one.
     package let clusterID: ClusterID?
-    /// The first report, for what is the same on all nodes; nil when none answered.
+    /// The first report, used for values that are the same on all nodes. Nil if no node responded.
     private let first: StatusReport?
     private let agreesOnRing: Bool
     private let deletion: DeletionSummary
     private let rebuild: RebuildSummary
 
-    /// What is left of deleted keys and cannot be collected, and why; nil when nothing waits.
+    /// Describes the tombstones that cannot be garbage-collected, and why. Nil if collection is not blocked.
     package var deletions: String? { self.deletion.text }
 
     /// The region and its links.
     package let regions: RegionSummary
     /// Which buckets are strict.
     package let strictness: StrictnessSummary
-    /// Who talks to everybody on the network; nil when no node does.
+    /// The security note about nodes that are open to the network, or nil if there are none.
     package let openness: String?
 
-    /// Looks at what every node said, at the change of the ring if one goes on, and at why nodes dial in vain.
+    /// Builds the summary from the nodes' reports, the ring change in progress (if any), and the nodes' connection
+    /// failures.
     package init(
         _ status: ClusterStatus, _ change: RingReport? = nil, links: [NodeID: [LinkFault]] = [:],
         foundingWaits: [NodeID: FoundingQuestion.Answer] = [:], regions: RegionSummary = RegionSummary(),
@@ -131,7 +130,7 @@ package struct StatusSummary: Sendable {
             + regions.problems + self.strictness.problems
     }
 
-    /// The one word for a member in the eyes of one node.
+    /// The state of a member as one word, according to one node's record of it.
     package static func word(_ record: MemberRecord) -> String {
         record.state != .removed && record.liveness == .dead ? "down" : Self.word(record.state)
     }
@@ -145,7 +144,7 @@ package struct StatusSummary: Sendable {
         }
     }
 
-    /// Whom a change of the ring waits for in vain, and what to do about it.
+    /// Reports the unavailable nodes that block a ring change, and what to do about them.
     private static func blocked(_ rows: [Row], _ status: ClusterStatus, _ change: RingReport?) -> [String] {
         guard let change else { return status.isRingChanging ? ["the ring is changing"] : [] }
         guard change.isChanging else { return [] }
@@ -197,7 +196,8 @@ package struct StatusSummary: Sendable {
         return problems.filter { seen.insert($0).inserted }
     }
 
-    /// Hints that nobody takes, or that have waited for long. Those for a node that is up are on their way.
+    /// Reports hints whose target is not up, or that have waited too long. Recent hints for a running node are being
+    /// delivered and are not a problem.
     private static func waitingHints(_ rows: [Row], _ reports: [StatusReport]) -> [String] {
         var targets = rows.map { row in
             (
@@ -216,7 +216,6 @@ package struct StatusSummary: Sendable {
         }
     }
 
-    /// For programs.
     package var json: JSONText {
         let fields: [(String, JSONText)] = [
             ("healthy", .bool(self.problems.isEmpty)), ("problems", .list(self.problems.map(JSONText.text))),

@@ -7,11 +7,11 @@ package import GyreMessages
 /// What `gyre status` and `gyre strict-redis` say about strict keys. A guarantee counts as in force only if every node that
 /// answered says so.
 package struct StrictnessSummary: Sendable {
-    /// The nodes that report `strict-redis` as on, by name.
+    /// The names of the nodes that report `strict-redis` as on.
     package let nodesOn: [String]
-    /// The nodes that report it as off, or whose version does not have it, by name.
+    /// The names of the nodes that report it as off, or whose version does not support it.
     package let nodesOff: [String]
-    /// The members that did not answer, by name.
+    /// The names of the members that did not respond.
     package let nodesSilent: [String]
     /// What the cluster does not guarantee and how to change that, or why `strict-redis` must stay on; nil if neither applies.
     package let note: String?
@@ -22,7 +22,6 @@ package struct StrictnessSummary: Sendable {
     private let waiting: StrictnessFigures.Count
     private let wait: String?
 
-    /// Looks at the reports of all nodes.
     package init(_ status: ClusterStatus) {
         let members = status.members.filter { $0.state != .removed }.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
         let nodes = members.compactMap { member in
@@ -89,7 +88,7 @@ package struct StrictnessSummary: Sendable {
         return parts.isEmpty ? nil : "strict guarantee: " + parts.joined(separator: "; ")
     }
 
-    /// For programs.
+    /// The JSON fields.
     package var fields: [(String, JSONText)] {
         [
             ("strict_redis", .bool(self.isOn)),

@@ -1,7 +1,7 @@
 package import GyreClient
 import GyreInquiries
 
-/// The hottest and the largest keys of a cluster. Pure value.
+/// The most requested and the largest keys of a cluster.
 package struct TopSummary: Sendable {
     package let hottest: HotKeys
     package let largest: LargestKeys
@@ -10,25 +10,24 @@ package struct TopSummary: Sendable {
     package static func gather(
         _ client: GyreClient, count: Int = 20, timeout: Duration
     ) async throws(GyreError) -> TopSummary {
-        // Side by side, so that a silent node is waited for once.
+        // The two queries run concurrently, so that an unresponsive node causes only one timeout.
         let largest = Task { () -> Result<LargestKeys, GyreError> in
             do throws(GyreError) {
                 return .success(try await LargestKeys.gather(client, count: count, timeout: timeout))
             } catch { return .failure(error) }
         }
         defer { largest.cancel() }
-        // A key that is hot in the cluster may be a little further down on each node.
+        // Request extra keys, because a key that is hot overall may rank lower on each node.
         let answers = try await client.inquire(HotKeysQuestion(count: count + max(count, 50)), timeout: timeout)
         return TopSummary(
             hottest: HotKeys(try ClusterAnswers(answers), count: count), largest: try await largest.value.get())
     }
 
-    /// What else keeps the largest keys from being complete, than the nodes that are missing.
+    /// The reasons why the list of largest keys may be incomplete, other than missing nodes.
     package var warnings: [String] {
         self.largest.warnings.filter { warning in !self.hottest.missing.contains { warning.hasPrefix("\($0.name) ") } }
     }
 
-    /// For programs.
     package var json: JSONText {
         func rate(_ number: Double) -> JSONText { .number((number * 10).rounded() / 10) }
         let hottest = self.hottest.keys.map { key -> JSONText in

@@ -3,7 +3,7 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// Transactions that stay undecided, each once, with the deciders that any node waits for.
+    /// Reports each transaction that remains undecided, with the deciders that any node is waiting for.
     static func openTransactions(_ rows: [Row]) -> [String] {
         var deciders: [String: Set<String>] = [:]
         var ages: [String: UInt64] = [:]
@@ -33,7 +33,8 @@ extension StatusSummary {
         }
     }
 
-    /// Why transactions are not atomic yet; nil when they are. Every upgrade passes through this, so it is no problem for monitoring.
+    /// Explains why transactions are not atomic yet, or nil if they are. Every upgrade passes through this state, so it
+    /// does not count as a problem for monitoring.
     package var transactions: String? {
         let counters = self.rows.compactMap(\.report).flatMap(\.counters)
         guard counters.contains(where: { $0.name == StatusReport.transactionsOff && $0.value > 0 }) else { return nil }

@@ -1,15 +1,15 @@
 package import GyreMessages
 
-/// What moves to and from one node, from the counters of its report.
+/// The partition transfers to and from one node, derived from the counters in its report.
 package struct Transfer: Sendable {
-    /// Partitions that it gains and does not have yet, and those that it has and owns no longer.
+    /// The number of partitions that the node still has to receive or hand over.
     package let partitionsLeft: UInt64
-    /// Bytes a second that it has fetched since the change began.
+    /// The average rate at which the node has fetched data since the change began.
     package let bytesPerSecond: UInt64
-    /// Seconds left at the pace so far; nil when nothing moves, or nothing has moved yet.
+    /// The estimated time left at the rate so far. Nil if there is nothing to fetch, or if no partition has arrived
+    /// yet.
     package let estimateSeconds: UInt64?
 
-    /// Reads the counters.
     package init(_ report: StatusReport) {
         func figure(_ name: String) -> UInt64 { report.counters.first { $0.name == name }?.value ?? 0 }
         let missing = figure("transfer_partitions_missing")

@@ -4,15 +4,16 @@ import GyreInquiries
 import GyreMembership
 import GyreMessages
 
-/// What `gyre usage` and the status page show: keys and bytes of each bucket in the whole cluster. Pure value.
+/// The cluster-wide key count and size of each bucket, as `gyre usage` and the status page show them.
 package struct UsageSummary: Sendable {
-    /// One bucket, or several together.
+    /// The usage of one bucket, or the sum of several.
     package struct Bucket: Sendable {
-        /// Its name; empty for several.
+        /// The name of the bucket. Empty for a sum.
         package let name: [UInt8]
-        /// The keys that a read would find, and those of them with a TTL.
+        /// The number of live keys, and the number of those that have a TTL.
         package private(set) var (keys, expiring) = (0, 0)
-        /// The bytes of one copy of names and records, and those of all copies on the nodes that answered.
+        /// The size of the names and records, for one copy (`bytes`) and for all replicas on the responding nodes
+        /// (`storedBytes`).
         package private(set) var (bytes, storedBytes) = (0, 0)
 
         fileprivate mutating func add(keys: Int = 0, expiring: Int = 0, bytes: Int = 0, storedBytes: Int = 0) {
@@ -36,33 +37,34 @@ package struct UsageSummary: Sendable {
         }
     }
 
-    /// One member.
+    /// The usage of one member.
     package struct Node: Sendable {
-        /// What people call it.
         package let name: String
-        /// The bytes of its names and records; nil if it did not say.
+        /// The size of the node's key names and records, or nil if it did not report it.
         package let storedBytes: Int?
-        /// The bytes of its files; nil if it did not say.
+        /// The size of the node's files, or nil if it did not report it.
         package let diskBytes: UInt64?
     }
 
-    /// The largest first, `UsageQuestion.bucketsMax` at most.
+    /// At most `UsageQuestion.bucketsMax` buckets, largest first.
     package let buckets: [Bucket]
-    /// All that are not among them; nil if there are none.
+    /// The sum of the buckets that are not in `buckets`, or nil if there are none.
     package let others: Bucket?
-    /// By name.
+    /// The members, sorted by name.
     package let nodes: [Node]
-    /// Whether every partition is in the figures.
+    /// Whether the figures include every partition.
     package let isComplete: Bool
-    /// Whether `keys`, `expiring` and `bytes` are about all partitions, and the owners of each have the same keys.
+    /// Whether `keys`, `expiring` and `bytes` cover all partitions, and the owners of each partition have the same
+    /// keys.
     package let isExact: Bool
-    /// What is missing or may be off, a sentence each.
+    /// The reasons why the figures may be incomplete or inexact, one sentence each.
     package let warnings: [String]
 
     /// All buckets together.
     package var total: Bucket { Bucket(name: [], sumOf: self.buckets + [self.others].compactMap { $0 }) }
 
-    /// Asks every member for all that it has, and then one owner of each partition for that alone.
+    /// Asks every member for its totals. Then asks one owner of each partition for that partition's figures, so that
+    /// each key is counted once.
     package static func gather(_ client: GyreClient, timeout: Duration) async throws(GyreError) -> UsageSummary {
         let all = try await client.inquire(UsageQuestion(), timeout: timeout)
         let status = try await client.gatherStatus()
@@ -145,7 +147,6 @@ package struct UsageSummary: Sendable {
         }
     }
 
-    /// For programs.
     package var json: JSONText {
         let nodes = self.nodes.map { node in
             JSONText.object([
@@ -166,6 +167,6 @@ package struct UsageSummary: Sendable {
 extension MemberAnswer {
     fileprivate var answer: Answer? { try? self.result.get() }
 
-    /// Why the member is left out; nil if it is not.
+    /// A sentence that says why the member is omitted, or nil if it answered.
     var silence: String? { self.reason.map { "\(self.member.name) is not included: \($0)" } }
 }
