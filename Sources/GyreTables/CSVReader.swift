@@ -1,24 +1,25 @@
 import GyreReports
 
-/// Reads rows of CSV as the objects that JSON Lines has for them.
+/// Reads CSV rows, and converts each to the object that JSON Lines would have for it.
 struct CSVReader {
     private static let (quote, space) = (UInt8(ascii: "\""), UInt8(ascii: " "))
-    /// How far down the header may be, and how many columns a spreadsheet has.
+    /// The number of lines that are searched for the header, and the maximum number of columns in a spreadsheet.
     private static let (titleLinesMax, columnsMax) = (50, 16_384)
 
     private let style: TableStyle
     private var delimiter = UInt8(ascii: ",")
     private var columns: [String] = []
-    /// Whether the header has spaces around its delimiters. They are no part of any cell then.
+    /// Whether the header has spaces around its delimiters. If so, such spaces are trimmed from all cells.
     private var isPadded = false
     private var hasUnguarded = false
-    /// What a person should know about how the file was read.
+    /// Notes for the user about how the file was interpreted.
     private(set) var notes: [String] = []
 
-    /// An export writes no carriage return into a cell, and guards text.
+    /// Whether the file is a Gyre export. An export has no carriage returns in its cells, and guards text with
+    /// apostrophes.
     private var isExport: Bool { self.style.keyColumn == nil && self.columns.contains("base64") }
 
-    /// Finds the header, and by it the delimiter.
+    /// Finds the header line, and detects the delimiter from it.
     init(_ lines: inout LineReader, _ style: TableStyle) throws {
         self.style = style
         let wanted = style.keyColumn.map { [$0.lowercased()] } ?? ["key", "value"]
@@ -60,7 +61,7 @@ struct CSVReader {
         }
     }
 
-    /// The row that begins with `line`; nil for an empty one.
+    /// Parses the row that begins with `line`. Returns nil for an empty row.
     mutating func object(from line: LineReader.Line, _ lines: inout LineReader) throws -> JSONText? {
         let (cells, isEnded) = try self.cells(line) { try lines.next(after: $0) }
         guard !line.bytes.allSatisfy({ $0 == Self.space || $0 == self.delimiter }),
@@ -112,7 +113,8 @@ struct CSVReader {
         return text
     }
 
-    /// The cells of a row (RFC 4180), and whether a line break follows it. `more` gets how many bytes the row has so far.
+    /// Parses the cells of a row (RFC 4180), and reports whether a line break follows it. `more` receives the row's
+    /// size so far and returns the next line.
     private func cells(_ first: LineReader.Line, more: (Int) throws -> LineReader.Line?) throws -> (
         cells: [String], isEnded: Bool
     ) {
@@ -153,7 +155,7 @@ struct CSVReader {
         return (cells, !line.end.isEmpty)
     }
 
-    /// False where the line ends before the closing quotation mark.
+    /// Reads quoted text into `cell`. Returns false if the line ends before the closing quotation mark.
     private static func readQuoted(_ rest: inout ArraySlice<UInt8>, into cell: inout [UInt8]) -> Bool {
         while let end = rest.firstIndex(of: Self.quote) {
             cell += rest[..<end]

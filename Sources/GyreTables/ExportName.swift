@@ -1,13 +1,14 @@
-/// Checks that an export is written in the format that the name of its file says. Pure value.
+/// Checks that the format of an export matches the name of its file.
 package struct ExportName {
-    /// The extensions of compressed files and archives, each with the program that makes one from a stream, if there is one.
+    /// The extensions of compressed files and archives. Each maps to the program that creates such a file from a
+    /// stream, if there is one.
     private static let compressors: [String: String?] = [
         "gz": "gzip", "gzip": "gzip", "bz2": "bzip2", "xz": "xz", "lzma": "lzma", "zst": "zstd", "zstd": "zstd",
         "lz4": "lz4", "lz": "lzip", "lzo": "lzop", "br": "brotli", "z": "compress", "snappy": nil, "zip": nil,
         "7z": nil,
         "rar": nil, "tar": nil, "tgz": nil, "tbz2": nil, "txz": nil,
     ]
-    /// The extensions of other formats for data, none of which an export writes.
+    /// The extensions of data formats that an export cannot write.
     private static let foreign: Set<String> = [
         "xlsx", "xlsm", "xlsb", "xls", "ods", "numbers", "parquet", "avro", "orc", "arrow", "feather", "xml", "yaml",
         "yml", "toml", "html", "htm", "pdf", "sql", "sqlite", "sqlite3", "bson", "msgpack", "cbor", "aof", "resp",
@@ -15,7 +16,7 @@ package struct ExportName {
     private static let rdb = "rdb"
 
     private let path: String
-    /// The extensions of the file's name in lower case, the last one first.
+    /// The extensions of the file name, in lower case and in reverse order.
     private let extensions: [String]
 
     /// Takes the path as it was typed.
@@ -27,7 +28,7 @@ package struct ExportName {
         }
     }
 
-    /// Why a file of this name must not be written in `style`, which is nil for RDB. Nil if it may.
+    /// Returns the reason why the file must not be written in `style`, or nil if it may be. A nil `style` means RDB.
     package func objection(to style: TableStyle?, isFormatGiven: Bool) -> String? {
         guard let last = self.extensions.first else { return nil }
         if let compressor = Self.compressors[last] { return self.objectionToCompression(by: compressor, style) }
@@ -47,7 +48,7 @@ package struct ExportName {
         return "\(self.path) would be written in RDB format; add --format \(format.rawValue), or name the file *.rdb"
     }
 
-    /// The format that the last known extension says, as in `keys.csv.tmp`; nil for RDB and for none.
+    /// The format that the last known extension indicates, as in `keys.csv.tmp`. Nil if that is RDB or there is none.
     private var innerFormat: TableFormat? {
         self.extensions.prefix { $0 != Self.rdb }.compactMap(TableFormat.init(fileExtension:)).first
     }

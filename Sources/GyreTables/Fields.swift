@@ -4,13 +4,13 @@ import NIOCore
 
 /// How bytes are written as text.
 enum Spelling {
-    /// UTF-8 without control characters but tabs and line breaks.
+    /// UTF-8 without control characters, except tabs and line breaks.
     case text
-    /// The same without carriage returns, which spreadsheets change.
+    /// Like `text`, but also without carriage returns, because spreadsheets change them.
     case cell
     case base64
 
-    /// Ends the name of a field in Base64.
+    /// The suffix of the name of a Base64-encoded field.
     static let suffix = "_base64"
 
     func text(_ bytes: ByteBuffer) throws -> String {
@@ -35,7 +35,7 @@ enum Spelling {
     }
 }
 
-/// The fields of a JSON object that is read. An error names its field. Pure value.
+/// Reads the fields of a JSON object. Errors include the name of the field.
 struct Fields {
     private let all: [(String, JSONText)]
 
@@ -62,7 +62,7 @@ struct Fields {
         return value
     }
 
-    /// A field that may be in Base64.
+    /// Reads the field `name` or its Base64 variant.
     func spelled<Value>(_ name: String, _ read: (JSONText, Spelling) throws -> Value) throws -> Value? {
         let plain = try self.optional(name) { try read($0, .text) }
         guard let coded = try self.optional(name + Spelling.suffix, { try read($0, .base64) }) else { return plain }
@@ -70,17 +70,17 @@ struct Fields {
         return coded
     }
 
-    /// A list of objects, which may be missing.
+    /// Reads an array of objects. A missing field gives an empty array.
     func objects<Value>(_ name: String, among names: [String], _ read: (Fields) throws -> Value) throws -> [Value] {
         try self.optional(name) { try $0.items().map { try read(Fields($0, among: names)) } } ?? []
     }
 }
 
 extension JSONText {
-    /// More than the largest collection has.
+    /// The maximum number of values in a document. It exceeds what the largest collection needs.
     private static let valuesMax = 1 << 25
 
-    /// Reads a document. Numbers become their text, so that no digit is lost.
+    /// Parses a document. Numbers are kept as text, so that no digits are lost.
     init(document bytes: [UInt8], isStrict: Bool = false) throws {
         var reader = JSONReader(bytes, keepsDigits: true, isStrict: isStrict, valuesMax: Self.valuesMax)
         guard let value = reader.document() else {
@@ -93,7 +93,7 @@ extension JSONText {
         self = value
     }
 
-    /// The document in a cell of CSV.
+    /// Parses the JSON document in a CSV cell. A value that is not a string is returned unchanged.
     func unwrapped() throws -> JSONText {
         if case .text(let text) = self { try JSONText(document: Array(text.utf8)) } else { self }
     }
@@ -109,7 +109,7 @@ extension JSONText {
 
     func number(in range: ClosedRange<UInt64> = 0...UInt64.max) throws -> UInt64 {
         let text = try self.string()
-        // Programs write `60.0` in a column that has empty cells.
+        // Some programs write integers as `60.0` in a column that has empty cells.
         guard let number = UInt64(text.dropLast(text.hasSuffix(".0") ? 2 : 0)), range.contains(number) else {
             throw TableError(
                 "\(TableError.quote(text)) is not an integer between \(range.lowerBound) and \(range.upperBound)")

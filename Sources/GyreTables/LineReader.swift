@@ -1,34 +1,36 @@
 import GyreCausality
 import NIOCore
 
-/// The lines of a text that comes in pieces: UTF-8, or UTF-16 behind a byte order mark, with LF, CRLF or CR.
+/// Splits chunked input into lines. The input is UTF-8, or UTF-16 with a byte order mark. Lines end with LF, CRLF or
+/// CR.
 struct LineReader {
     struct Line {
         /// In UTF-8, unless the file is damaged.
         var bytes: [UInt8] = []
-        /// Empty where the file ends without a line break.
+        /// The line terminator. Empty if the file ends without a line break.
         var end: [UInt8] = []
     }
 
-    /// The largest collection fits, with every character escaped.
+    /// The maximum size of a row. The largest collection fits even if every character is escaped.
     static let bytesMax = 5 * Siblings.restoredBytesMax
     static let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
     static let notText = TableError(
         "the text is not valid UTF-8; save the file as UTF-8, and encode binary data in Base64")
 
-    /// Of the line that was read last, from 1.
+    /// The number of the last line read, starting at 1.
     private(set) var number = 0
-    /// The next piece; an empty one at the end.
+    /// Returns the next chunk, or an empty buffer at the end.
     private let more: () throws -> ByteBuffer
     private var raw = ByteBuffer()
     private var text = ArraySlice<UInt8>()
     private var hasBegun = false
-    /// Nil for UTF-8.
+    /// The byte order of UTF-16 input, or nil for UTF-8.
     private var order: Endianness?
 
     init(_ more: @escaping () throws -> ByteBuffer) { self.more = more }
 
-    /// `earlier` bytes of the same row count towards the limit.
+    /// Returns the next line. `earlier` is the number of bytes already read of the same row, which count toward the
+    /// limit.
     mutating func next(after earlier: Int = 0) throws -> Line? {
         var line = Line()
         self.number += 1
@@ -46,7 +48,7 @@ struct LineReader {
             if let byte = self.text.popFirst() { line.end = [byte] }
         }
         if line.end == [13], try self.hasText(), self.text.first == 10 { line.end.append(self.text.removeFirst()) }
-        // Files that were joined have a mark in the middle.
+        // Concatenated files can have a byte order mark in the middle.
         var start = 0
         while earlier == 0, line.bytes[start...].starts(with: Self.mark) { start += Self.mark.count }
         line.bytes.removeFirst(start)

@@ -1,10 +1,10 @@
 import GyreBase
 import GyreSystem
 
-/// Milliseconds since 1970 as RFC 3339 has them, or as a number behind the year 9999. Pure functions.
+/// Converts between milliseconds since 1970 and RFC 3339 timestamps. A time after the year 9999 is written as a number.
 enum MomentText {
     private static let year10000: UInt64 = 253_402_300_800_000
-    /// A smaller number is more likely one of seconds.
+    /// The smallest accepted number. A smaller one is more likely to be in seconds.
     private static let year1973: Int64 = 100_000_000_000
 
     static func text(_ moment: UInt64) -> String {

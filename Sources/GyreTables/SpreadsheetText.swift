@@ -1,6 +1,6 @@
-/// An apostrophe before text that a spreadsheet would take for a formula, a number, a date or a truth value. Pure functions.
+/// Adds and removes the apostrophe that stops a spreadsheet from treating text as a formula, number, date or Boolean.
 ///
-/// Apostrophes that the text begins with are not looked at, so that `unguarded` undoes `guarded` and leaves `'tis` alone.
+/// The check ignores leading apostrophes, so that `unguarded` reverses `guarded` and leaves `'tis` unchanged.
 enum SpreadsheetText {
     private static let apostrophe = UInt8(ascii: "'")
     /// Any word that begins with one of these counts as a month. Earlier exports were guarded by this rule, so it cannot be narrowed.
@@ -10,7 +10,7 @@ enum SpreadsheetText {
 
     static func guarded(_ text: String) -> String { Self.isRisky(text) ? "'" + text : text }
 
-    /// Nil where the text has no such apostrophe.
+    /// Removes the guarding apostrophe. Returns nil if the text has none.
     static func unguarded(_ text: String) -> String? {
         text.utf8.first == Self.apostrophe && Self.isRisky(text)
             ? String(decoding: text.utf8.dropFirst(), as: UTF8.self) : nil
@@ -31,7 +31,8 @@ enum SpreadsheetText {
         return Self.isDateOrAmount(beginningWith: word, in: text)
     }
 
-    /// A month or a currency needs a number after it, and a weekday needs a date: a number or a month, and at least one more part.
+    /// Whether the text looks like a date or an amount. A month or currency must be followed by a number. A weekday
+    /// must be followed by a number or month, and at least one more part.
     private static func isDateOrAmount(beginningWith word: Substring, in text: String) -> Bool {
         let needsNumber = SpreadsheetWords.months.contains(word) || SpreadsheetWords.currencies.contains(word)
         guard needsNumber || SpreadsheetWords.weekdays.contains(word) else { return false }

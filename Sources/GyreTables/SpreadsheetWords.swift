@@ -9,10 +9,10 @@ enum SpreadsheetWords {
         tosi epätosi prawda fałsz pravda nepravda igaz hamis doğru yanlış истина ложь σωστό λάθος 참 거짓 benar salah
         """)
 
-    /// The currency symbols that begin with a letter, without what follows the letters.
+    /// The leading letters of the currency symbols that begin with a letter.
     static let currencies = Self.set("r chf kr zł kč ft rp")
 
-    /// Full and abbreviated; of a name such as `segunda-feira`, the first word.
+    /// Full and abbreviated names. A compound such as `segunda-feira` is represented by its first word.
     static let weekdays = Self.set(
         """
         sun sunday mon monday tue tuesday wed wednesday thu thursday fri friday sat saturday so sonntag mo montag di

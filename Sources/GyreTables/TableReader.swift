@@ -4,11 +4,11 @@ import GyreRedis
 import GyreReports
 package import NIOCore
 
-/// The kinds of file.
+/// The supported table file formats.
 package enum TableFormat: String, CaseIterable, Sendable {
     case jsonl, csv
 
-    /// The format that an extension in lower case stands for.
+    /// Returns the format for a lowercase file extension.
     package init?(fileExtension: String) {
         switch fileExtension {
         case "jsonl", "ndjson", "json": self = .jsonl
@@ -18,34 +18,33 @@ package enum TableFormat: String, CaseIterable, Sendable {
     }
 }
 
-/// How a file is written. Pure value.
+/// The format of a file and its options.
 package struct TableStyle: Sendable {
     let format: TableFormat
-    /// Between cells; nil for what the header has, or for a comma.
+    /// The CSV delimiter. If nil, it is detected from the header when reading, and is a comma when writing.
     package var delimiter: UInt8?
-    /// CSV without what spreadsheets need: apostrophes, and the byte order mark.
+    /// Whether to use plain CSV, without the apostrophes and the byte order mark that spreadsheets need.
     package var isPlain = false
-    /// Where the keys are in a file that has columns or fields of its own.
+    /// The column or field that contains the key, for a file that does not have the layout of an export.
     package var keyColumn: String?
 
-    /// The standard one.
     package init(_ format: TableFormat) { self.format = format }
 }
 
-/// Reads a file key by key. It holds the rows of one key, and a hash of each earlier key.
+/// Reads a file key by key. It keeps only the rows of one key in memory, plus a hash of each earlier key.
 package struct TableReader {
     private let style: TableStyle
     private var lines: LineReader
     private var csv: CSVReader?
-    /// Only looked into.
+    /// The line number of each key seen so far, by hash. It is never iterated.
     private var seen: [UInt128: Int] = [:]
-    /// Where the row begins that was read last.
+    /// The line on which the last row read begins.
     package private(set) var line = 0
 
-    /// What a person should know about how the file was read.
+    /// Notes for the user about how the file was interpreted.
     package var notes: [String] { self.csv?.notes ?? [] }
 
-    /// `more` gives the next piece of the file, and an empty one at its end.
+    /// `more` returns the next chunk of the file, or an empty buffer at the end.
     package init(_ style: TableStyle, more: @escaping () throws -> ByteBuffer) throws {
         (self.style, self.lines) = (style, LineReader(more))
         guard style.format == .csv else { return }
@@ -54,8 +53,9 @@ package struct TableReader {
         }
     }
 
-    /// All rows of the next key; nil at the end.
-    /// - Throws: `TableError` with line and cause.
+    /// Returns all rows of the next key, or nil at the end of the file.
+    ///
+    /// - Throws: `TableError` with the line number and the cause.
     package mutating func next() throws -> [TableRow]? {
         do {
             guard let first = try self.row() else { return nil }
@@ -97,13 +97,14 @@ package struct TableReader {
             guard line.bytes.first(where: { $0 > 32 }) == UInt8(ascii: "{") else {
                 throw TableError("each line must be one JSON object; to convert a JSON array, use jq -c '.[]'")
             }
-            // With a key column the line itself is stored as `application/json`, so every other reader must accept it too.
+            // With a key column, the line is stored as `application/json`, so it must be strictly valid JSON.
             let object = try JSONText(document: line.bytes, isStrict: self.style.keyColumn != nil)
             return try self.row(object, document: text)
         }
     }
 
-    /// With a key column, a document is stored as it is, and the other cells of a row are a hash.
+    /// Converts an object to a row. With a key column, a JSON line is stored unchanged, and the other cells of a CSV
+    /// row become a hash.
     private func row(_ object: JSONText, document: String?) throws -> TableRow {
         guard let column = self.style.keyColumn else { return try TableRow(object) }
         var fields = try object.pairs()

@@ -5,43 +5,43 @@ package import GyreRedis
 import GyreReports
 package import NIOCore
 
-/// What is wrong with a file, for a person.
+/// An error in a table file, with a human-readable cause and an optional line number.
 package struct TableError: Error, Equatable, CustomStringConvertible {
     private let cause: String
     private let line: Int?
 
-    /// Joins the two.
     package init(_ cause: String, line: Int? = nil) { (self.cause, self.line) = (cause, line) }
 
     package var description: String { self.line.map { "line \($0): \(self.cause)" } ?? self.cause }
 
-    /// With that line, unless it has one.
+    /// Adds the line number, unless the error already has one.
     func at(_ line: Int) -> TableError { TableError(self.cause, line: self.line ?? line) }
 
-    /// The beginning of something from the file, on one line.
+    /// Quotes the start of a text from the file on one line, for an error message.
     static func quote(_ text: String) -> String {
         JSONText.text(String(text.unicodeScalars.prefix(60))).line
             + (text.unicodeScalars.dropFirst(60).isEmpty ? "" : "…")
     }
 }
 
-/// One value of a key: a line of JSON Lines, or a row of CSV (docs/using/from-redis.md#json-lines-and-csv). Pure value.
+/// One value of a key: a line of JSON Lines, or a row of CSV (docs/using/from-redis.md#json-lines-and-csv).
 package struct TableRow: Sendable {
     /// The fields that a row may have. The first four may be in Base64.
     static let names = ["key", "value", "content_type", "metadata", "type", "expires_at", "ttl", "siblings"]
 
     package let key: ByteBuffer
     package let value: RedisValue
-    /// Of a string.
+    /// The metadata of a string value.
     package var metadata = VersionMetadata.none
-    /// In milliseconds since 1970.
+    /// The expiry time, in milliseconds since 1970.
     package var expiry: UInt64?
-    /// In place of that: milliseconds from the import on.
+    /// An alternative to `expiry`: the TTL in milliseconds, counted from the import.
     package var ttl: UInt64?
-    /// How many rows its key has.
+    /// The number of rows that this key has.
     var siblings = 1
 
-    /// What a key shows at `now`, the oldest sibling first. Versions that merge with the latest are one row.
+    /// Converts a record to rows as of `now`, oldest sibling first. Versions that merge with the latest version become
+    /// one row.
     package static func rows(of key: ByteBuffer, _ record: Siblings, at now: UInt64) throws -> [TableRow] {
         guard let last = record.versions.max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) }) else { return [] }
         let merges = last.collectionKind != nil || last.isCounter
@@ -65,23 +65,23 @@ package struct TableRow: Sendable {
         return rows
     }
 
-    /// About how many bytes it takes in a record.
+    /// The approximate size of the row in a record.
     var storedBytes: Int { self.value.bytes + self.metadata.encodedBytesMax }
 
-    /// Whether anything of it is left at `now`.
+    /// Whether the value, or any of its members, is still unexpired at `now`.
     package func isLive(at now: UInt64) -> Bool {
         if case .collection(let members) = self.value, members.isEmpty(at: now) { return false }
         return self.expiry ?? .max > now
     }
 
-    /// Whether all but the expiry of the key is the same.
+    /// Whether the rows have the same value and metadata. The key's expiry is ignored.
     package func hasValue(of other: TableRow, at now: UInt64) -> Bool {
         guard self.metadata == other.metadata, self.value.type == other.value.type else { return false }
         if case .string(let bytes) = self.value, case .string(let others) = other.value { return bytes == others }
         return (try? self.value.json(.base64, at: now).line) == (try? other.value.json(.base64, at: now).line)
     }
 
-    /// Its fields, each in Base64 only where `spelling` fails.
+    /// The row's fields. A field is encoded in Base64 only if `spelling` cannot represent it.
     func fields(_ spelling: Spelling, at now: UInt64) throws -> [(String, JSONText)] {
         func field(_ name: String, _ make: (Spelling) throws -> JSONText) throws -> (String, JSONText) {
             do { return (name, try make(spelling)) } catch { return (name + Spelling.suffix, try make(.base64)) }
@@ -105,7 +105,7 @@ package struct TableRow: Sendable {
 extension TableRow {
     private static let allNames = Self.names + Self.names.prefix(4).map { $0 + Spelling.suffix }
 
-    /// Reads what `fields` has written, or a person.
+    /// Parses a row that `fields` produced or that was written by hand.
     init(_ object: JSONText) throws {
         let fields = try Fields(
             object, among: Self.allNames, hint: "; to import a file with other fields, use --key-column NAME")

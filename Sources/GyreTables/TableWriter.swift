@@ -1,16 +1,16 @@
 import GyreReports
 package import NIOCore
 
-/// Writes rows as JSON Lines or CSV. Pure value.
+/// Writes rows as JSON Lines or CSV.
 package struct TableWriter {
-    /// The most characters that Excel keeps of a cell.
+    /// The maximum number of characters that Excel keeps in a cell.
     package static let cellLengthMax = 32_767
     private static let columns = [
         "key", "type", "value", "expires_at", "content_type", "metadata", "base64", "siblings",
     ]
     private static let quote = UInt8(ascii: "\"")
 
-    /// What was written and not taken away yet.
+    /// The buffered output. The caller drains it.
     package var bytes = ByteBuffer()
     /// How many cells were too long for a spreadsheet.
     package private(set) var longCells = 0
@@ -43,7 +43,7 @@ package struct TableWriter {
                 cells[column] = value.line
             }
         }
-        // The last cell is never empty, so that a cut before it shows.
+        // The last cell is never empty, so that a truncated row can be detected.
         cells["siblings"] = "\(row.siblings)"
         cells["base64"] = coded.isEmpty ? nil : coded.joined(separator: " ")
         for (place, column) in Self.columns.enumerated() {
@@ -53,7 +53,7 @@ package struct TableWriter {
         self.bytes.writeString("\r\n")
     }
 
-    /// Always in quotation marks, which show where a file was cut.
+    /// Writes a cell. It is always quoted, so that a truncated file can be detected.
     private mutating func write(_ cell: String) {
         if !self.style.isPlain, cell.utf16.count > Self.cellLengthMax { self.longCells += 1 }
         for part in cell.utf8.split(separator: Self.quote, omittingEmptySubsequences: false) {

@@ -7,7 +7,7 @@ import NIOCore
 
 /// Values as JSON.
 extension RedisValue {
-    /// As `TYPE` says it.
+    /// The name of the type, as the Redis command `TYPE` reports it.
     var type: String {
         if case .collection(let members) = self { StoredCollection.Kind(members.kind).rawValue } else { "string" }
     }
