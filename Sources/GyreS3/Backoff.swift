@@ -5,7 +5,8 @@ struct Backoff: Sendable {
     let first: TimeAmount
     let cap: TimeAmount
 
-    /// The wait after the failed attempt number `attempt`, counted from 1: between half and all of a limit that doubles.
+    /// The delay after failed attempt number `attempt`, counted from 1. It is between half and all of a limit that
+    /// doubles with each attempt.
     func delay(after attempt: Int, using random: inout some RandomNumberGenerator) -> TimeAmount {
         precondition(attempt >= 1)
         var limit = self.first.nanoseconds

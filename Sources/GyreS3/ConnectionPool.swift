@@ -116,7 +116,8 @@ final class ConnectionPool: Sendable {
         return promise.futureResult
     }
 
-    /// Loads the trusted certificates now, so that a problem with them is reported as a setting and is not retried.
+    /// Loads the trusted certificates immediately, so that a problem with them is reported as a configuration error and
+    /// is not retried.
     private static func makeTLS(for address: Endpoint, caBundlePath: String?) throws(S3Error) -> TLSClient? {
         guard address.usesTLS else { return nil }
         let client = TLSClient(authorities: caBundlePath, certificate: nil)

@@ -8,7 +8,7 @@ struct Credentials: Sendable, CustomStringConvertible, CustomReflectable {
     let secretAccessKey: String
     let sessionToken: String?
 
-    /// `environment` has no empty values.
+    /// `environment` must not contain empty values.
     init(environment: [String: String]) throws(S3Error) {
         guard let accessKeyID = environment["AWS_ACCESS_KEY_ID"], let secret = environment["AWS_SECRET_ACCESS_KEY"]
         else {
@@ -36,7 +36,8 @@ struct Credentials: Sendable, CustomStringConvertible, CustomReflectable {
     var description: String { "(hidden)" }
     var customMirror: Mirror { Mirror(self, children: [:]) }
 
-    /// True if `text` contains a part of a credential. Servers echo credentials in errors, also shortened or escaped.
+    /// True if `text` contains a part of a credential. Servers echo credentials in errors, sometimes shortened or
+    /// escaped.
     func areEchoed(in text: String) -> Bool {
         let bytes = Array(text.utf8)
         for credential in [self.accessKeyID, self.secretAccessKey, self.sessionToken] {

@@ -100,7 +100,7 @@ package final class S3Client: Sendable {
         }
     }
 
-    /// Succeeds also if the object does not exist.
+    /// Deletes an object. Succeeds even if the object does not exist.
     package func delete(_ key: String) throws(S3Error) {
         do throws(S3Error) {
             _ = try self.perform(S3Request(operation: .delete, key: key))

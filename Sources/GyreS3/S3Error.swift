@@ -1,4 +1,4 @@
-/// A request that has failed for good, or a setting that cannot be used. The description never contains a credential.
+/// A request that has failed permanently, or an invalid setting. The description never contains a credential.
 package struct S3Error: Error, CustomStringConvertible {
     package enum Kind: Sendable {
         /// The URL, an environment variable, the bucket, the region or the local clock is wrong.

@@ -36,7 +36,7 @@ struct S3Request: Sendable {
     }
 
     static let keyBytesMax = 1_024
-    /// The most that one request uploads or downloads. Both are held in memory.
+    /// The maximum size of an upload or download. Both are buffered in memory.
     static let objectBytesMax = 1 << 30
     /// A page has at most 1,000 keys, and encoding can triple their length.
     static let pageBytesMax = 8 << 20

@@ -11,7 +11,7 @@ package struct S3Settings: Sendable {
     let customEndpoint: Endpoint?
     /// The file of trusted certificate authorities, or nil for those of the system.
     let caBundlePath: String?
-    /// How often a request is sent at most, including the first time.
+    /// The maximum number of attempts for a request, including the first.
     let attempts: Int
 
     var connectTimeout = TimeAmount.seconds(10)
@@ -19,7 +19,7 @@ package struct S3Settings: Sendable {
     var stallTimeout = TimeAmount.seconds(30)
     var backoff = Backoff(first: .milliseconds(500), cap: .seconds(20))
     var listingEntriesMax = 1_000_000
-    /// A store may return pages with few or no entries, so the number of entries alone does not end a listing.
+    /// A store may return pages with few or no entries, so the limit on entries alone does not bound a listing.
     var listingPagesMax = 10_000
 
     /// An empty variable counts as unset. An error names the variable, but never repeats its value.
@@ -35,7 +35,8 @@ package struct S3Settings: Sendable {
     /// The URL of the service, without a bucket. It contains no secrets.
     package var endpoint: String { (self.customEndpoint ?? Endpoint.amazon(region: self.region)).description }
 
-    /// Where the requests for `bucket` go: to a host of its own at Amazon, and otherwise to a path.
+    /// The endpoint for `bucket`. Amazon S3 uses virtual-hosted addressing where possible, and other stores use
+    /// path-style addressing.
     func address(ofBucket bucket: String) -> Endpoint {
         var address = self.customEndpoint ?? Endpoint.amazon(region: self.region)
         // Amazon's wildcard certificate covers a single DNS label, so a name with dots cannot be part of the host.
