@@ -251,8 +251,7 @@ final class KeyCopier {
                 items[place].copied = change.wanted
                 continue
             }
-            // A blind write next to a deleted or expired record has the lower size limit of siblings, so read and
-            // retry.
+            // A blind write beside a deleted or expired record gets the lower limit for siblings. Retry with a read.
             let code = (error as? GyreError)?.code
             if isBlind && code == .tooLarge || code == .exists && attempt < LoadMode.attemptsMax {
                 items[place] = try await Self.settle(
