@@ -2,48 +2,48 @@ import GyreBase
 package import GyreMessages
 import NIOCore
 
-/// What a get of a bucket shows where concurrent puts left several values. What is stored is the same.
+/// What a get returns when concurrent puts have left several values. The rule does not affect what is stored.
 public enum ConflictRule: String, Hashable, Sendable, CaseIterable {
-    /// All of them.
+    /// A get returns all concurrent values.
     case siblings
-    /// The one that was written last by the clock of its coordinator.
+    /// A get returns the value that was written last, according to the clock of its coordinator.
     case lww
 }
 
-/// The properties of one bucket, as they are in force at the node that answered. Pure value; safe from any thread.
+/// The effective properties of a bucket, as reported by the node that answered.
 public struct Bucket: Hashable, Sendable {
-    /// The bucket.
+    /// The name of the bucket.
     public let name: String
     /// N, the same for all buckets of a cluster.
     public let replicas: Int
-    /// R of gets that do not say.
+    /// The default R for gets.
     public let reads: Int
-    /// W of puts and deletes that do not say.
+    /// The default W for puts and deletes.
     public let writes: Int
-    /// PR of gets that do not say; 0 for none.
+    /// The default PR for gets; 0 if no primary is required.
     public let primaryReads: Int
-    /// PW of puts that do not say; 0 for none.
+    /// The default PW for puts; 0 if no primary is required.
     public let primaryWrites: Int
-    /// What a get shows of several values.
+    /// What a get returns when a key has concurrent values.
     public let conflicts: ConflictRule
-    /// How long a value lives whose put does not say; nil for ever.
+    /// The default TTL for puts; nil if values do not expire by default.
     public let timeToLive: Duration?
-    /// Whether fallbacks may stand in for primaries.
+    /// Whether fallback nodes may count toward a quorum in place of primaries.
     public let isSloppy: Bool
     /// Whether the strict guarantee is in force: operations on one key are linearizable.
     public var isStrict: Bool { self.guarantee == .inForce }
     /// The state of the strict guarantee; nil if the node's version does not report it.
     package let guarantee: StrictGuarantee?
-    /// The one region that writes it; nil for all.
+    /// The only region that may write to the bucket; nil if all regions may.
     public let home: String?
-    /// Whether that region still waits for the last writes of the home before.
+    /// Whether the home region is still waiting for the last writes of the previous home region.
     public let isHomeMoving: Bool
-    /// Which of them were set for this bucket, in the words of `gyre bucket set`; the others are the cluster's.
+    /// The properties that were set explicitly, named as in `gyre bucket set`. The others have the cluster's defaults.
     public let ownProperties: [String]
-    /// The number and the node of the latest change, for comparing nodes; empty where nothing was ever set.
+    /// The node and counter of the latest change, for comparing nodes; empty if no property was ever set.
     public let version: String
 
-    /// What a record says, with the report's numbers for what it leaves open.
+    /// Creates a bucket from its record. Properties that are not set take their defaults from `report`.
     init(_ record: BucketRecord, _ report: BucketReport) {
         let replicas = Int(report.replicas)
         func count(_ size: QuorumSize, standard: Int) -> Int {
@@ -86,7 +86,7 @@ extension Bucket {
 }
 
 extension QuorumSize {
-    /// The number that it stands for, which may exceed N; nil if it refers to another setting.
+    /// The number of replicas that this size means, which may exceed N; nil if it refers to another setting.
     package func resolved(replicas: Int) -> Int? {
         switch self {
         case .standard, .matching: nil
@@ -98,27 +98,27 @@ extension QuorumSize {
     }
 }
 
-/// A property of a bucket with the value it is to have; nil and `standard` give it back to the cluster's default.
+/// A new value for a property of a bucket. Use nil or `standard` to restore the cluster's default.
 public enum BucketProperty: Hashable, Sendable {
-    /// N; refused unless it is the cluster's.
+    /// N. Any value other than the cluster's N is refused.
     case replicas(Int)
-    /// R of gets that do not say.
+    /// The default R for gets.
     case reads(ReplicaCount)
-    /// W of puts and deletes that do not say.
+    /// The default W for puts and deletes.
     case writes(ReplicaCount)
-    /// PR of gets that do not say.
+    /// The default PR for gets.
     case primaryReads(ReplicaCount)
-    /// PW of puts that do not say.
+    /// The default PW for puts.
     case primaryWrites(ReplicaCount)
-    /// What a get shows of several values.
+    /// What a get returns when a key has concurrent values.
     case conflicts(ConflictRule?)
-    /// How long a value lives whose put does not say; nil for ever, else a millisecond at least. Values that are stored
-    /// already keep the time they were given.
+    /// The default TTL for puts, at least one millisecond; nil for no expiry. Values that are already stored keep their
+    /// TTL.
     case timeToLive(Duration?)
-    /// Whether fallbacks may stand in for primaries.
+    /// Whether fallback nodes may count toward a quorum in place of primaries.
     case sloppy(Bool?)
 
-    /// The same in the words of the protocol.
+    /// The representation of this property in the protocol.
     var change: BucketChange {
         switch self {
         case .replicas(let count): .replicas(UInt8(clamping: count))
@@ -139,17 +139,19 @@ public enum BucketProperty: Hashable, Sendable {
 }
 
 extension GyreClient {
-    /// All buckets that have properties of their own or once had, by name. A bucket without is as good as any and is not
-    /// listed, whether it holds keys or not.
+    /// Returns the buckets whose properties have ever been set, sorted by name. Other buckets are fully usable, but are
+    /// not listed even if they contain keys.
+    ///
     /// - Throws: `GyreError`.
     public func buckets(timeout: Duration? = nil) async throws(GyreError) -> [Bucket] {
         try Self.buckets(in: await self.call(.admin(.bucketList), timeout: timeout))
     }
 
-    /// All buckets that have keys, and all that have or had properties of their own, by name. Asks for one page of names after another
-    /// until every key of the cluster was looked at.
-    /// - Parameter timeout: for each page; ten times `ClientOptions.timeout` unless given.
-    /// - Throws: `GyreError`; as `bucketNames`.
+    /// Returns the buckets that contain keys or whose properties have ever been set, sorted by name. This scans all
+    /// keys of the cluster, one page at a time.
+    ///
+    /// - Parameter timeout: the time limit for each page. The default is ten times `ClientOptions.timeout`.
+    /// - Throws: the same errors as `bucketNames`.
     public func allBuckets(timeout: Duration? = nil) async throws(GyreError) -> [(bucket: Bucket, hasKeys: Bool)] {
         var used: Set<ByteBuffer> = []
         var cursor: String?
@@ -181,23 +183,25 @@ extension GyreClient {
         return buckets
     }
 
-    /// The properties of one bucket; of one that has none, the cluster's.
-    /// - Throws: `GyreError`; `badRequest` for a name that is not 1 to 255 bytes long.
+    /// Returns the properties of a bucket. Properties that were not set have the cluster's defaults.
+    ///
+    /// - Throws: `GyreError`. Its code is `badRequest` if the name is not 1 to 255 bytes long.
     public func bucket(_ name: String, timeout: Duration? = nil) async throws(GyreError) -> Bucket {
         try Self.bucket(in: await self.call(.admin(.bucketShow(Self.bucketName(name))), timeout: timeout))
     }
 
-    /// Sets properties of one bucket, in order, and leaves the others as they are.
+    /// Sets the given properties of a bucket in order, and leaves its other properties unchanged.
     ///
-    /// When this returns, the change is on the disk of the node that took it and was sent to all peers that it can reach; the
-    /// others hear of it within seconds of being reachable. Concurrent changes of different properties all take effect.
-    /// Of two concurrent changes of the same property, one wins on all nodes.
+    /// When this method returns, the receiving node has written the change to disk and sent it to all reachable peers.
+    /// Other nodes receive it within seconds of becoming reachable. Concurrent changes of different properties all take
+    /// effect. If two concurrent changes set the same property, the same one wins on all nodes.
+    ///
     /// - Parameters:
-    ///   - name: the bucket.
-    ///   - properties: 1 to 32.
+    ///   - name: the name of the bucket.
+    ///   - properties: 1 to 32 properties to set.
     ///   - timeout: the time limit; nil for the client's default.
     /// - Returns: all properties of the bucket.
-    /// - Throws: `GyreError`; `badRequest` says which property is not possible, and then nothing was changed.
+    /// - Throws: `GyreError`. A `badRequest` error names the invalid property, and means that nothing was changed.
     @discardableResult
     public func setBucket(
         _ name: String, _ properties: [BucketProperty], timeout: Duration? = nil
@@ -209,7 +213,8 @@ extension GyreClient {
         return try Self.bucket(in: await self.call(request, timeout: timeout))
     }
 
-    /// The bucket of a key as one of the key's owners sees it, so that a stalled node delays only its own keys.
+    /// Fetches the properties of a key's bucket from an owner of the key, so that a stalled node delays only its own
+    /// keys.
     func bucket(of name: ObjectName, within time: CallTime) async throws(GyreError) -> Bucket {
         guard let bucket = try? BucketName(name.bucket) else { preconditionFailure("a key has an invalid bucket name") }
         return try Self.bucket(in: await self.call(.admin(.bucketShow(bucket)), within: time, routedBy: name))

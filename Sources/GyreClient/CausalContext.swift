@@ -2,13 +2,14 @@ package import GyreBase
 package import GyreCausality
 import GyreMessages
 
-/// What a client has seen of one key: comes with every answer, goes back with the next put or delete of that key.
+/// Identifies the versions of a key that a client has read. Pass it to the next put or delete of that key to replace
+/// those versions.
 ///
-/// Opaque; programs keep and pass on `text`. It belongs to one key: the checksum inside is seeded with the key's token,
-/// so that a context of another key, or a damaged one, is refused instead of hiding somebody's write. Pure value; safe
-/// from any thread.
+/// A context is opaque. To store or transmit it, use `text`. It is valid for only one key, because its checksum is
+/// seeded with the key's token. A corrupt context, or a context of another key, is therefore refused and cannot hide
+/// another client's write.
 public struct CausalContext: Hashable, Sendable, CustomStringConvertible {
-    /// The longest text that is read.
+    /// The maximum length in bytes that `init(text:)` accepts.
     public static let textBytesMax = ContextToken.textBytesMax
 
     private let token: ContextToken
@@ -16,8 +17,9 @@ public struct CausalContext: Hashable, Sendable, CustomStringConvertible {
     /// The context of `name` that covers `vector`.
     package init(_ vector: VersionVector, of name: ObjectName) { self.token = ContextToken(vector, of: name) }
 
-    /// Reads what `text` wrote. Whether it belongs to a key shows when it is used.
-    /// - Throws: `badRequest` when it is not the text of any context.
+    /// Parses the `text` of a context. Whether the context belongs to a given key is checked only when it is used.
+    ///
+    /// - Throws: `badRequest` if `text` is not a valid context.
     public init(text: String) throws(GyreError) {
         guard let token = ContextToken(text: text) else {
             throw GyreError(
@@ -27,14 +29,15 @@ public struct CausalContext: Hashable, Sendable, CustomStringConvertible {
         self.token = token
     }
 
-    /// Letters, digits, `-` and `_`: fits a header, a URL and a command line.
+    /// The context as a string of letters, digits, `-` and `_`, which is safe in headers, URLs and command lines.
     public var text: String { self.token.text }
 
     /// The same as `text`.
     public var description: String { self.text }
 
-    /// What the context covers.
-    /// - Throws: `badRequest` when it belongs to another key or was damaged.
+    /// Returns the version vector of the context.
+    ///
+    /// - Throws: `badRequest` if the context is corrupt or belongs to another key.
     package func vector(for name: ObjectName) throws(GyreError) -> VersionVector {
         guard let vector = self.token.vector(for: name) else {
             throw GyreError(

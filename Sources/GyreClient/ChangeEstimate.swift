@@ -10,20 +10,20 @@ import GyreMessages
     import Darwin
 #endif
 
-/// How long a change of the ring takes when clients leave the nodes alone: as long as `--wait` waits. Pure value.
+/// Estimates how long a ring change takes without client load. This is the time for which `--wait` blocks.
 package struct ChangeEstimate: Sendable {
-    /// What the nodes need to agree on the change and on its end.
+    /// The time that the nodes need to agree on the change and on its completion.
     private static let agreementSeconds = 1.0
 
-    /// What one replica of one partition takes on average on the nodes that answered.
+    /// The average size of one replica of one partition on the nodes that answered.
     package let bytesOfPartition: UInt64
-    /// From the command until the new ring is in force, and the nodes that leave are gone.
+    /// The time from the command until the new ring is in force and the leaving nodes have stopped.
     package let seconds: Double
 
     /// - Parameters:
     ///   - status: the cluster before the change.
     ///   - gained: how many partitions each node gains.
-    ///   - leaving: the nodes that hand over all they have.
+    ///   - leaving: the nodes that hand over all their data.
     package init(_ status: ClusterStatus, gained: [NodeID: Int], leaving: [NodeID]) {
         func slots(_ node: NodeID) -> Double {
             Double(status.reports.first?.members.first { $0.record.node == node }?.ownedSlots ?? 0)

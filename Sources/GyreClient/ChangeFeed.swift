@@ -2,25 +2,29 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// The keys that change in a cluster, each at least once and with its present state. It ends only by an error, or when its task is cancelled.
+/// A stream of the keys that change in a cluster. Each changed key appears at least once, with its current state. The
+/// stream ends only when an error occurs or its task is cancelled.
 public struct ChangeFeed: AsyncSequence, Sendable {
-    /// What a feed fails with.
+    /// The type of error that the feed throws.
     public typealias Failure = GyreError
 
     fileprivate let follower: FeedFollower<KeyChange>
 
-    /// Starts from the token, or at its first `next`.
+    /// Creates an iterator that starts at the feed's token or, without a token, at the first call of `next`.
     public func makeAsyncIterator() -> Iterator { Iterator(follower: self.follower) }
 
-    /// Goes through the events. A key is read only after its earlier states were handed out, so its last event has its last state.
+    /// Iterates over the events of a feed. A key is read only after its earlier events have been delivered, so its last
+    /// event has its latest state.
     public struct Iterator: AsyncIteratorProtocol, Sendable {
         /// See `ChangeFeed.Failure`.
         public typealias Failure = GyreError
 
         fileprivate var follower: FeedFollower<KeyChange>
 
-        /// The next event; nil when the task is cancelled.
-        /// - Throws: `GyreError` when the first request fails, the user may not go on, or nothing has succeeded for a minute.
+        /// Returns the next event, or nil if the task is cancelled.
+        ///
+        /// - Throws: `GyreError` if the first request fails, the user loses access, or no request has succeeded for a
+        ///   minute.
         public mutating func next() async throws(GyreError) -> FeedEvent? {
             guard let event = try await self.follower.next() else { return nil }
             switch event.kind {
@@ -33,12 +37,14 @@ public struct ChangeFeed: AsyncSequence, Sendable {
 }
 
 extension GyreClient {
-    /// The change feed. It needs `list` on the bucket, or on all, and has the keys that the user may read.
+    /// Returns the change feed. It requires the `list` permission on the bucket, or on all buckets, and includes only
+    /// keys that the user may read.
+    ///
     /// - Parameters:
-    ///   - bucket: nil for all.
-    ///   - prefix: what the keys begin with.
-    ///   - token: that of the last event that was dealt with; nil to begin now.
-    /// - Throws: `badRequest` for a token that is none, and for a name above its limit.
+    ///   - bucket: the bucket to follow; nil for all buckets.
+    ///   - prefix: only keys with this prefix are reported.
+    ///   - token: the token of the last event that you processed; nil to start from now.
+    /// - Throws: `badRequest` if the token is invalid, or the bucket name or prefix is too long.
     public func changes(bucket: String? = nil, prefix: String = "", from token: String? = nil) throws(GyreError)
         -> ChangeFeed
     {

@@ -1,25 +1,26 @@
 import GyreMessages
 import NIOCore
 
-/// Who a client is, for a cluster that knows users. A client with a certificate needs none. Pure value.
+/// The credentials of a client, for a cluster that requires authentication. A client with a certificate does not need
+/// them.
 public struct ClientLogin: Hashable, Sendable, CustomStringConvertible, CustomReflectable {
-    /// The user.
+    /// The user name.
     public var user: String
-    /// Its secret, as `gyre user add` printed it, or its password.
+    /// The user's password, or the secret that `gyre user add` printed.
     public var secret: String
 
-    /// Joins the two.
+    /// Creates credentials from a user name and a secret.
     public init(user: String, secret: String) {
         self.user = user
         self.secret = secret
     }
 
-    /// The user alone: what is printed may end in a log.
+    /// The user name. The secret is omitted, because descriptions may be logged.
     public var description: String { self.user }
-    /// The same for whatever looks inside.
+    /// A mirror that omits the secret, so that reflection does not reveal it.
     public var customMirror: Mirror { Mirror(self, children: ["user": self.user]) }
 
-    /// What a node is asked first; nil when no user can have that name.
+    /// The login request, which is sent first on each connection; nil if the user name is invalid.
     var request: ClientRequest? {
         (try? UserName(self.user)).map { .admin(.login($0, secret: ByteBuffer(string: self.secret))) }
     }

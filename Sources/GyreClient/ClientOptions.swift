@@ -1,49 +1,51 @@
 import GyreBase
 
-/// How a client behaves. Pure value; safe from any thread.
+/// The configuration of a client.
 public struct ClientOptions: Hashable, Sendable {
-    /// The cluster meant; empty accepts that of the seeds.
+    /// The name of the expected cluster. If it is empty, the client accepts the cluster of its seed nodes.
     public var cluster = ""
-    /// The ID of the cluster meant, as `gyre status` shows it. Nodes of other clusters get no login and no request.
+    /// The ID of the expected cluster, as shown by `gyre status`. The client never sends credentials or requests to
+    /// nodes of other clusters.
     ///
-    /// With nil the client keeps the first ID that it sees. It adopts another one only when all its addresses agree on that ID and no
-    /// known member of its cluster answers any more.
+    /// If this is nil, the client keeps the first ID that it sees. It adopts another ID only if all its configured
+    /// addresses report that ID and no known member of the old cluster still answers.
     public var clusterID: String?
-    /// What the nodes call this client in their logs.
+    /// The name that identifies this client in the logs of the nodes.
     public var name = "gyre-client"
-    /// How long an operation may take, retries included, unless the call says otherwise. A write that reads first has it twice.
+    /// The default time limit for an operation, including retries. If a write reads the key first, the limit applies
+    /// separately to the read and the write.
     public var timeout = Duration.seconds(1)
-    /// How long a call may wait for its turn before that time begins, when many are made at once. A call with a timeout of its own
-    /// waits within that.
+    /// How long a call may be queued behind other calls before `timeout` starts to run. If a call specifies its own
+    /// timeout, that timeout includes the time in the queue.
     ///
     /// A connection carries up to 256 calls at once, and waiting calls are sent in the order of their deadlines. If
     /// 262,144 calls are waiting for one node, further calls fail with `overloaded`.
     public var queueTimeout = Duration.seconds(30)
-    /// Connections to each node.
+    /// The number of connections to each node.
     public var connectionsPerNode = 1
-    /// How often the members are asked for, besides after failures.
+    /// How often the client refreshes its list of members. It also refreshes the list after a failure.
     public var refreshInterval = Duration.seconds(3)
     /// How long opening a connection may take, handshake included. The login may take until `timeout`, if that is longer.
     public var connectTimeout = Duration.seconds(1)
-    /// Who asks, for a cluster that knows users; nil for nobody.
+    /// The credentials for a cluster that requires authentication; nil to connect without a login.
     public var login: ClientLogin?
     #if TLS
-        /// How connections are encrypted; nil for not at all.
+        /// The TLS configuration; nil for unencrypted connections.
         public var tls: TLSOptions?
     #endif
-    /// The most calls that wait for room at one node; far more than a program makes at once on purpose.
+    /// The maximum number of calls queued for one node. It is far more than a program intentionally makes at once.
     package var waitingMax = 1 << 18
     /// Whether a client without `clusterID` may adopt the ID of a cluster that has replaced its own.
     package var adoptsNewCluster = true
     /// Whether no node has confirmed the address, so that it may belong to another kind of server.
     var isAddressUnconfirmed = false
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 }
 
 extension Duration {
-    /// In whole nanoseconds; saturates at 292 years.
+    /// The duration in whole nanoseconds. It saturates at 292 years.
     var span: TimeSpan {
         let (seconds, attoseconds) = self.components
         let whole = TimeSpan.seconds(seconds).nanoseconds

@@ -5,20 +5,21 @@ public import NIOCore
 
 /// How many replicas an operation asks for: R, W, PR or PW.
 public enum ReplicaCount: Hashable, Sendable {
-    /// The bucket's, else the cluster's default; for PR and PW, none.
+    /// The bucket's default, or else the cluster's. Without a default, PR and PW require no primary.
     case standard
-    /// Any one.
+    /// One replica.
     case one
-    /// More than half of N.
+    /// A majority of the N replicas.
     case quorum
-    /// All N.
+    /// All N replicas.
     case all
-    /// That many, 1 to N; a node refuses anything else.
+    /// The given number of replicas, from 1 to N. Nodes refuse other numbers.
     case count(UInt8)
-    /// For PR and PW only: as many as R or W, a strict quorum, in which no fallback counts. As R or W it is refused.
+    /// The same number as R or W, so that fallback nodes do not count toward the quorum. It is valid only for PR and
+    /// PW.
     case matching
 
-    /// The same in the words of the protocol.
+    /// The representation of this count in the protocol.
     package var size: QuorumSize {
         switch self {
         case .standard: .standard
@@ -31,49 +32,53 @@ public enum ReplicaCount: Hashable, Sendable {
     }
 }
 
-/// What the writer of a put or a delete has seen of the key.
+/// Determines which existing values a put or a delete replaces.
 public enum WriteMode: Hashable, Sendable {
-    /// Read the context at quorum first and supersede what it covers: writers one after another leave one value.
-    /// If W is below a quorum and no quorum can be reached, W replicas are read instead (`WriteResult.readBelowQuorum`).
-    /// In a strict bucket, the write also replaces anything that was written after the read, as `SET` and `DEL` do.
+    /// Reads the key's context from a quorum, and replaces the values that it covers. Sequential writes therefore leave
+    /// one value.
+    ///
+    /// If W is less than a quorum and no quorum is reachable, the context is read from W replicas instead (see
+    /// `WriteResult.readBelowQuorum`). In a strict bucket, the write also replaces anything that was written after the
+    /// read, as `SET` and `DEL` do.
     case readFirst
-    /// Supersede what this context covers, and nothing else; concurrent values stay as siblings.
+    /// Replaces only the values that this context covers. Concurrent values remain as siblings.
     case given(CausalContext)
-    /// Supersede whatever the coordinator holds, without a look: one round trip.
+    /// Replaces the values that the coordinator stores. This needs no read, so it takes one round trip.
     case overwrite
-    /// Supersede nothing: a put always adds a sibling, and a delete removes nothing.
+    /// Replaces nothing. A put always adds a sibling, and a delete has no effect.
     case blind
 }
 
-/// One field that a client stored beside a value.
+/// A user-defined field that is stored with a value.
 public struct UserMetadata: Hashable, Sendable {
     /// The name, as it was stored.
     public let name: ByteBuffer
     /// The value, as it was stored.
     public let value: ByteBuffer
 
-    /// Joins the two.
+    /// Creates a field with the given name and value.
     public init(name: ByteBuffer, value: ByteBuffer) {
         self.name = name
         self.value = value
     }
 }
 
-/// One of the values of a key that no other of them supersedes.
+/// One of the current values of a key. A key has several siblings after concurrent writes.
 public struct Sibling: Hashable, Sendable {
-    /// The value; empty when only the head was asked for.
+    /// The value; empty if the get specified `headOnly`.
     public let value: ByteBuffer
-    /// The content type; empty when its writer gave none.
+    /// The content type; empty if the put did not specify one.
     public let contentType: String
-    /// Fields that its writer stored beside it.
+    /// The user-defined fields that were stored with the value.
     public let metadata: [UserMetadata]
-    /// When its coordinator took it, in milliseconds since 1970-01-01T00:00Z. For people; decides nothing.
+    /// When the coordinator accepted the write, in milliseconds since 1970-01-01T00:00Z. It does not determine which
+    /// write replaces which.
     public let modifiedMilliseconds: UInt64
-    /// From when on it is no longer shown, in milliseconds since 1970-01-01T00:00Z; nil for never.
+    /// When the value expires, in milliseconds since 1970-01-01T00:00Z; nil if it never expires.
     public let expiryMilliseconds: UInt64?
-    /// The name of the put that wrote it: node and counter.
+    /// The unique identifier of the put that wrote the value. It consists of a node and a counter.
     public let dot: String
-    /// The type of collection whose internal encoding `value` is; nil for an ordinary value.
+    /// The type of the collection that `value` encodes; nil for an ordinary value.
     let collectionKind: StoredCollection.Kind?
     let reader: Reader
 
@@ -86,7 +91,6 @@ public struct Sibling: Hashable, Sendable {
         func hash(into hasher: inout Hasher) {}
     }
 
-    /// What a record says about one version.
     init(_ version: Version, decoder: (any ValueDecoder)?) {
         self.collectionKind = version.collectionKind.map { StoredCollection.Kind($0) }
         self.reader = Reader(decoder: decoder)
@@ -99,54 +103,56 @@ public struct Sibling: Hashable, Sendable {
     }
 }
 
-/// What a get found.
+/// The result of a get.
 public struct GetResult: Hashable, Sendable {
-    /// What this answer has seen; give it to the put or delete that follows from it. Comes with deleted keys too.
+    /// The causal context of this read. Pass it to a later put or delete to replace these siblings. Deleted keys also
+    /// have a context.
     public let context: CausalContext
-    /// The values: one as a rule, several after concurrent puts, none when there is no such key.
+    /// The values of the key. There is usually one, several after concurrent puts, and none if the key does not exist.
     public let siblings: [Sibling]
 
-    /// Whether there is any value.
+    /// Whether the key has at least one value.
     public var isFound: Bool { !self.siblings.isEmpty }
 }
 
-/// What a put or a delete did.
+/// The result of a put or a delete.
 public struct WriteResult: Hashable, Sendable {
-    /// The context of the key as the coordinator now holds it.
+    /// The causal context of the key on the coordinator after the write.
     public let context: CausalContext
-    /// Distinct nodes that had it on disk when the answer was sent.
+    /// The number of distinct nodes that had the write on disk when the response was sent.
     public let acks: Int
-    /// How many were needed.
+    /// The number of acknowledgments that the write required.
     public let needed: Int
     /// Whether the read before the write could not reach a quorum and used W replicas. Values that only other replicas hold were not replaced.
     public internal(set) var readBelowQuorum = false
 }
 
-/// What `PutOptions` and its kin leave out is the cluster's default.
+/// The options of a put. Options that are not set use the defaults of the bucket or the cluster.
 public struct PutOptions: Hashable, Sendable {
-    /// What the writer has seen.
+    /// Which existing values the put replaces.
     public var mode = WriteMode.readFirst
     /// The content type, at most 255 UTF-8 bytes.
     public var contentType = ""
-    /// Fields stored beside the value, at most 64 of 4,096 bytes each.
+    /// User-defined fields to store with the value: at most 64 fields of up to 4,096 bytes each.
     public var metadata: [UserMetadata] = []
-    /// How long the value lives; nil for as long as the bucket says, else for ever.
+    /// The TTL of the value; nil for the bucket's default. If the bucket has no default, the value does not expire.
     public var timeToLive: Duration?
-    /// Refuse when a value is there: of several clients one wins, except that during a partition each side may have one.
+    /// Whether the put fails if the key already has a value. If several clients try at once, one succeeds. During a
+    /// network partition, one may succeed on each side.
     public var ifAbsent = false
     /// R of the read in mode `readFirst`; `standard` is a quorum, or W replicas if W is smaller and no quorum can be reached.
     public var reads = ReplicaCount.standard
-    /// W.
+    /// W: the number of replicas that must acknowledge the put.
     public var writes = ReplicaCount.standard
-    /// PW: how many of W must be primaries.
+    /// PW: how many of the W replicas must be primaries.
     public var primaryWrites = ReplicaCount.standard
-    /// How long it may take; nil for the client's default.
+    /// The time limit; nil for the client's default.
     public var timeout: Duration?
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 
-    /// The defaults, but for what is given.
+    /// Creates options with the given values. Omitted arguments have their defaults.
     public init(
         mode: WriteMode = .readFirst, contentType: String = "", metadata: [UserMetadata] = [],
         timeToLive: Duration? = nil, ifAbsent: Bool = false, reads: ReplicaCount = .standard,
@@ -165,21 +171,21 @@ public struct PutOptions: Hashable, Sendable {
     }
 }
 
-/// How a get is done.
+/// The options of a get.
 public struct GetOptions: Hashable, Sendable {
-    /// R.
+    /// R: the number of replicas that must respond.
     public var reads = ReplicaCount.standard
-    /// PR: how many of R must be primaries.
+    /// PR: how many of the R replicas must be primaries.
     public var primaryReads = ReplicaCount.standard
-    /// Leave the values out.
+    /// Whether to return only the context and metadata, without the values.
     public var headOnly = false
-    /// How long it may take; nil for the client's default.
+    /// The time limit; nil for the client's default.
     public var timeout: Duration?
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 
-    /// The defaults, but for what is given.
+    /// Creates options with the given values. Omitted arguments have their defaults.
     public init(
         reads: ReplicaCount = .standard, primaryReads: ReplicaCount = .standard, headOnly: Bool = false,
         timeout: Duration? = nil
@@ -191,23 +197,23 @@ public struct GetOptions: Hashable, Sendable {
     }
 }
 
-/// How a delete is done.
+/// The options of a delete.
 public struct DeleteOptions: Hashable, Sendable {
-    /// What the deleter has seen.
+    /// Which existing values the delete removes.
     public var mode = WriteMode.readFirst
     /// R of the read in mode `readFirst`; `standard` is a quorum, or W replicas if W is smaller and no quorum can be reached.
     public var reads = ReplicaCount.standard
-    /// W.
+    /// W: the number of replicas that must acknowledge the delete.
     public var writes = ReplicaCount.standard
-    /// PW: how many of W must be primaries.
+    /// PW: how many of the W replicas must be primaries.
     public var primaryWrites = ReplicaCount.standard
-    /// How long it may take; nil for the client's default.
+    /// The time limit; nil for the client's default.
     public var timeout: Duration?
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 
-    /// The defaults, but for what is given.
+    /// Creates options with the given values. Omitted arguments have their defaults.
     public init(
         mode: WriteMode = .readFirst, reads: ReplicaCount = .standard, writes: ReplicaCount = .standard,
         primaryWrites: ReplicaCount = .standard,

@@ -2,37 +2,35 @@ package import GyreBase
 package import GyreMembership
 package import GyreMessages
 
-/// The cluster in the eyes of all its members that answered.
+/// The state of the cluster, as reported by all members that answered.
 package struct ClusterStatus: Hashable, Sendable {
     /// Why this client got no report from a member.
     package struct Silence: Error, Hashable, Sendable {
-        /// For people; nil when nothing came in time.
+        /// A human-readable reason; nil if the request timed out.
         package let reason: String?
-        /// Whether something runs at the member's address, and only the handshake failed.
+        /// Whether a process listens at the member's address, but the handshake failed.
         package let isRefusal: Bool
 
-        /// Joins the two.
         package init(reason: String? = nil, isRefusal: Bool = false) {
             self.reason = reason
             self.isRefusal = isRefusal
         }
     }
 
-    /// What each member that answered says, by node; never empty.
+    /// The reports of the members that answered, sorted by node. There is at least one.
     package let reports: [StatusReport]
-    /// Why the others did not.
+    /// Why each of the other members did not answer.
     package let silences: [NodeID: Silence]
 
-    /// Joins the reports.
     package init(reports: [StatusReport], silences: [NodeID: Silence] = [:]) {
         self.reports = reports
         self.silences = silences
     }
 
-    /// The report of `node` itself; nil when it did not answer.
+    /// The report that `node` sent; nil if it did not answer.
     package func report(of node: NodeID) -> StatusReport? { self.reports.first { $0.me == node } }
 
-    /// Every member that any report names, by node, each as the merge of what all say about it.
+    /// All members that appear in any report, sorted by node. The records of each member are merged across reports.
     package var members: [MemberRecord] {
         var merged: [NodeID: MemberRecord] = [:]
         for record in self.reports.flatMap(\.members).map(\.record) {
@@ -41,10 +39,10 @@ package struct ClusterStatus: Hashable, Sendable {
         return merged.values.sorted { $0.node < $1.node }
     }
 
-    /// Whether all that answered computed the same ring.
+    /// Whether all members that answered computed the same ring.
     package var agreesOnRing: Bool { Set(self.reports.map(\.ringHash)).count == 1 }
 
-    /// Whether any that answered knows of a change of the ring that is not over.
+    /// Whether any member reports a ring change in progress.
     package var isRingChanging: Bool {
         self.reports.contains { report in
             report.counters.contains { $0.name == StatusReport.ringChanging && $0.value > 0 }
@@ -63,9 +61,9 @@ extension ClusterStatus.Silence {
 }
 
 extension GyreClient {
-    /// What every member says about itself, asked directly and all at once.
+    /// Requests a status report directly from every member, in parallel.
     ///
-    /// A member that answers without its disk figures counts as silent, unless the caller `acceptsMissingFigures`.
+    /// A member that answers without its disk figures counts as silent, unless `acceptsMissingFigures` is true.
     package func gatherStatus(
         timeout: Duration = .milliseconds(500), acceptsMissingFigures: Bool = false
     ) async throws(GyreError) -> ClusterStatus {
@@ -87,7 +85,7 @@ extension GyreClient {
                         switch result {
                         case .success(let report) where !report.hasDiskFigures && !acceptsMissingFigures:
                             silences[member.node] = ClusterStatus.Silence(reason: "its disk does not respond")
-                        // Another node may listen at the address now; its report is not this member's.
+                        // Another node may now listen at the member's address. Ignore its report.
                         case .success(let report): if report.me == member.node { reports.append(report) }
                         case .failure(let silence): silences[member.node] = silence
                         }

@@ -3,16 +3,19 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// Finds out whether a client's cluster was replaced by a new one, as after `cluster/down --wipe; cluster/up`.
+/// Detects whether a client's cluster was replaced by a new one, as after `cluster/down --wipe; cluster/up`.
 ///
-/// It was if all configured addresses name the same other cluster, and no known member still answers for the old one. Without the
-/// second condition, a client with one address would leave a running cluster when that address is reused.
+/// The cluster counts as replaced if all configured addresses report the same other cluster, and no known member still
+/// answers for the old one. Without the second condition, a client with one address would leave a running cluster when
+/// that address is reused.
 ///
-/// A survey only reads welcomes; it sends no login and no request. Confined to one event loop.
+/// A survey only reads the `Welcome` of each handshake, and never sends a login or a request. It is confined to one
+/// event loop.
 final class ClusterSurvey {
     /// The most members of the old cluster that are asked.
     private static let membersMax = 16
-    /// The time between two surveys. It is longer than the pause of an operation that waits for one, so that wait ends.
+    /// The time between two surveys. It is longer than the retry pause of an operation, so operations do not wait for
+    /// one survey after another.
     private static let interval = TimeAmount.milliseconds(250)
 
     private var isRunning = false
@@ -36,7 +39,8 @@ final class ClusterSurvey {
         self.loop = loop
     }
 
-    /// Whether an operation that no node took should try again: a survey is in progress, or has just found a new cluster.
+    /// Whether an operation that no node accepted should be retried, because a survey is in progress or has just found
+    /// a new cluster.
     var isWorthRetrying: Bool { self.isRunning || self.foundSuccessor && .now() < self.nextStart }
 
     /// Starts a survey, unless one is in progress or has just ended. Calls `onReplaced` if it finds a new cluster.
@@ -59,7 +63,8 @@ final class ClusterSurvey {
         self.nextStart = .now() + Self.interval
     }
 
-    /// The addresses of members that are not configured, those believed to be alive first. A client of a socket dials none.
+    /// The addresses of the members that are not seeds, with dead members last. It is empty for a client of a Unix
+    /// socket.
     private var otherMembers: [PeerAddress] {
         guard self.seeds.allSatisfy({ $0.socketPath == nil }) else { return [] }
         let others = self.view.members.filter { !self.seeds.contains($0.address) }
@@ -67,7 +72,7 @@ final class ClusterSurvey {
         return ordered.prefix(Self.membersMax).map(\.address)
     }
 
-    /// Passes on the welcome from each address, or nil where none came.
+    /// Calls `then` with the `Welcome` from each address, or nil for an address that did not send one.
     private func readWelcomes(of addresses: [PeerAddress], then: @escaping ([Welcome?]) -> Void) {
         guard !addresses.isEmpty else { return then([]) }
         var welcomes = [Welcome?](repeating: nil, count: addresses.count)

@@ -4,29 +4,30 @@ package import GyreMessages
 package import GyreRing
 import NIOCore
 
-/// What clients on one event loop know of the cluster: its members, and who owns what.
+/// The members and the ring of a cluster, as known to the clients on one event loop.
 ///
-/// Learned from status reports by the `RoutedClient` that keeps it; others on the same loop may share it. Not
-/// `Sendable`; confined to that loop.
+/// One `RoutedClient` maintains the view from status reports, and other clients on the same loop may share it. It is
+/// not `Sendable`, and is confined to that loop.
 package final class ClusterView {
     /// The newest report; nil until the first.
     package private(set) var report: StatusReport?
-    /// The placement, computed here from the members as the nodes do it; nil until the first report that allows it.
+    /// The ring, computed locally from the members in the same way as on the nodes; nil until a report provides enough
+    /// data.
     package private(set) var ring: Ring?
     /// Members that are not removed, sorted by node.
     package private(set) var members: [MemberRecord] = []
-    /// Counts the changes of the two above.
+    /// Incremented whenever `ring` or `members` changes.
     package private(set) var generation: UInt64 = 0
-    /// Asks the keeper for a new report soon.
+    /// Asks the client that maintains this view to fetch a new report soon.
     var onStale: (() -> Void)?
-    /// The cluster that all of this describes.
+    /// The cluster that this view describes.
     private(set) var cluster: ExpectedCluster
 
     private var ringMembers: [RingMember] = []
     /// The cluster's time in the newest report that had one, and when that report arrived.
     private var reportedTime: (time: WallTime, at: NIODeadline)?
 
-    /// Knows nothing except, if it is given, the ID of the cluster.
+    /// Creates an empty view that expects `clusterID`, if one is given.
     package init(clusterID: ClusterID? = nil) { self.cluster = ExpectedCluster(id: clusterID) }
 
     /// Returns why the node that sent `welcome` is not of this cluster; nil if it is accepted.
@@ -43,7 +44,8 @@ package final class ClusterView {
         self.generation += 1
     }
 
-    /// Takes in what a node said, unless it is of another cluster. The ring is computed again only if it has changed.
+    /// Updates the view from `report`, unless it comes from another cluster. The ring is recomputed only if its inputs
+    /// have changed.
     package func learn(_ report: StatusReport) {
         guard self.cluster.learn(report) else { return }
         self.report = report
@@ -63,21 +65,21 @@ package final class ClusterView {
         )
         guard let options, owners != self.ringMembers || options != self.ring?.options else { return }
         self.ringMembers = owners
-        // A ring that cannot be computed costs a hop, no more: any node forwards what it does not own.
+        // It is safe to drop the error. Without a ring, a request only takes an extra hop, because nodes forward it.
         self.ring = owners.isEmpty ? nil : try? Ring(members: owners, options: options)
         self.generation += 1
     }
 
-    /// The cluster's time, carried forward from the newest report by the monotonic clock; nil until a report has told it.
+    /// The cluster time from the newest report, advanced by the monotonic clock; nil until a report has included it.
     ///
-    /// It lags by the time that the report was under way, so nothing looks expired too early.
+    /// It lags by the transit time of the report, so a value never appears to expire early.
     var clusterTime: WallTime? {
         guard let (time, arrival) = self.reportedTime else { return nil }
         let elapsed = UInt64(clamping: (NIODeadline.now() - arrival).nanoseconds / 1_000_000)
         return WallTime(milliseconds: time.milliseconds &+ elapsed)
     }
 
-    /// The hash of the placement computed here; equal to the `ringHash` of every node that agrees.
+    /// The hash of the locally computed ring. It equals the `ringHash` of every node that has the same ring.
     package var ringHash: UInt64? { self.ring?.hash }
 
     /// The primaries of `name`, in preference order; empty while the ring is unknown.

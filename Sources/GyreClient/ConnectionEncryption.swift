@@ -1,13 +1,12 @@
 package import NIOCore
 
-/// What makes connections encrypted, so that those who open them need no library for it.
+/// Adds encryption to a connection, so that the code that opens connections does not depend on a TLS library.
 package struct ConnectionEncryption: Sendable {
-    /// Makes the handlers that go before the one that speaks, for a connection to a host.
+    /// Creates the channel handlers that precede the protocol handler on a connection to the given host.
     package let handlers: @Sendable (String) throws -> [any ChannelHandler]
-    /// What an error says, if it is one of encryption.
+    /// Describes an encryption error. Returns nil for other errors.
     let reason: @Sendable (any Error) -> String?
 
-    /// Joins the two.
     package init(
         handlers: @escaping @Sendable (String) throws -> [any ChannelHandler],
         reason: @escaping @Sendable (any Error) -> String?

@@ -6,7 +6,7 @@ import NIOCore
     import Foundation
 #endif
 
-/// A value as it is stored, and the rules that convert between it and a program's types. Pure value.
+/// A value as it is stored, and the rules that convert between it and a program's types.
 ///
 /// `Data` is stored as bytes unless its content type is JSON. Earlier clients stored it as a JSON string in base64 under every content
 /// type, so bytes of that form are decoded when they are read as `Data`. A put of real bytes that have this form adds `rawMarker`.
@@ -39,7 +39,7 @@ struct EncodedValue: Sendable {
         try self.init(value, storedAs: contentType, metadata: metadata, encoder: encoder)
     }
 
-    /// Encodes a value that replaces `previous`. What the caller leaves out is taken from there.
+    /// Encodes a value that replaces `previous`. The content type and metadata default to those of `previous`.
     init(
         _ value: some Encodable, replacing previous: Sibling?, contentType: String, metadata: [UserMetadata]?,
         encoder: any ValueEncoder
@@ -120,7 +120,7 @@ struct EncodedValue: Sendable {
         return earlierForm ?? Data(self.bytes.readableBytesView)
     }
 
-    /// What `bytes` encode if they are a JSON string in base64; otherwise nil.
+    /// Decodes `bytes` as a JSON string in base64. Returns nil if they do not have this form.
     private static func base64Contents(of bytes: ByteBuffer) -> Data? {
         let view = bytes.readableBytesView
         guard view.first == UInt8(ascii: "\""), view.last == UInt8(ascii: "\"") else { return nil }
@@ -147,7 +147,7 @@ struct EncodedValue: Sendable {
         )
     }
 
-    /// What a coder found wrong, and where, in one line.
+    /// Describes an encoding or decoding error and its coding path in one line.
     private static func reason(of error: any Error) -> String {
         func text(_ description: String, at codingPath: [any CodingKey]) -> String {
             let path = codingPath.map(\.stringValue).joined(separator: ".")

@@ -30,7 +30,7 @@ enum ErrorText {
         }
     }
 
-    /// What is listening at an address, judging by the first bytes that it sent; nil if they can start a Gyre handshake.
+    /// Describes the wrong kind of server that sent `bytes` first. Returns nil if the bytes can start a Gyre handshake.
     static func wrongServer(at place: String, sending bytes: ByteBuffer) -> String? {
         var greeting = ForeignGreeting()
         greeting.append(bytes)
@@ -43,7 +43,8 @@ enum ErrorText {
         }
     }
 
-    /// For a server that accepted the connection and sent nothing. Redis does that, because it waits for the end of a line.
+    /// Describes a server that accepted the connection and sent nothing. Redis does that, because it waits for the end
+    /// of a line.
     static func silentServer(at place: String) -> String {
         "\(place) did not answer the handshake; the node may be hung, or this may be a Redis port "
             + "rather than the Gyre port, which is usually 7400"

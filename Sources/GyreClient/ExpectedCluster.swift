@@ -2,16 +2,17 @@ package import GyreBase
 import GyreMembership
 package import GyreMessages
 
-/// The cluster that a client talks to, and the rules by which it recognizes the nodes of that cluster. Pure value.
+/// The cluster that a client talks to, and the rules by which the client recognizes its nodes.
 ///
-/// During an upgrade a cluster gets its ID node by node. So where only one side has an ID, the list of members decides.
+/// During an upgrade, the nodes receive the cluster ID one at a time. If only the client or only the node has an ID,
+/// the list of members therefore decides.
 package struct ExpectedCluster: Sendable {
-    /// The cluster ID; nil until a node has told one.
+    /// The cluster ID; nil until a node has reported one.
     package private(set) var id: ClusterID?
     /// The members in the newest report of a founded cluster.
     private var members: Set<NodeID> = []
 
-    /// Expects the cluster with this ID, or with nil the first one that answers.
+    /// Expects the cluster with this ID. If `id` is nil, expects the first cluster that answers.
     package init(id: ClusterID?) { self.id = id }
 
     /// Returns why nothing may be sent to `node`, which has `clusterID`; nil if it is accepted. The first accepted ID is remembered.
@@ -39,7 +40,7 @@ package struct ExpectedCluster: Sendable {
         return expected == other
     }
 
-    /// Takes the ID and the members from a report; false if it comes from a node that is not accepted.
+    /// Records the cluster ID and the members from `report`. Returns false if the reporting node is not accepted.
     package mutating func learn(_ report: StatusReport) -> Bool {
         guard self.admit(report.me, clusterID: report.clusterID) == nil else { return false }
         let records = report.members.map(\.record).filter { $0.state != .removed }
@@ -48,9 +49,11 @@ package struct ExpectedCluster: Sendable {
         return true
     }
 
-    /// The cluster that all of `welcomes` name; nil if they differ, or if one is missing or comes from this cluster.
+    /// Returns the other cluster to which all of `welcomes` belong. Returns nil if they disagree, or if one is missing
+    /// or comes from this cluster.
     ///
-    /// Nodes without an ID agree only if their version has none. Others are about to found or join a cluster.
+    /// A node without a cluster ID counts only if its version predates cluster IDs. A newer node without an ID is about
+    /// to found or join a cluster.
     package func successor(namedBy welcomes: [Welcome?]) -> ExpectedCluster? {
         let foreign = welcomes.compactMap(\.self).filter { welcome in
             let isOlder = FormatVersion(rawValue: welcome.protocolVersion) < .clusterIdentity

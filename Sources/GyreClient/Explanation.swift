@@ -4,20 +4,20 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// Where a key lies, and what each node that has something to do with it knows of it. Pure value.
+/// The position of a key on the ring, and the state of the key on each node that is involved with it.
 public struct Explanation: Hashable, Sendable {
-    /// The key's point on the ring, sixteen hexadecimal digits.
+    /// The key's position on the ring, as sixteen hexadecimal digits.
     public let token: String
-    /// The partition that the token lies in.
+    /// The partition that contains the token.
     public let partition: Int
-    /// The leaf of the partition's hash tree that the key belongs to, 0 to 1,023.
+    /// The leaf of the partition's Merkle tree that contains the key, from 0 to 1,023.
     public let leaf: Int
-    /// Primaries in order of preference, then nodes that only keep hints.
+    /// The primaries in order of preference, followed by the nodes that only store hints for the key.
     public let nodes: [ExplainedNode]
     /// Names of the nodes that a read with the default R would ask, in order.
     public let readers: [String]
 
-    /// Whether all primaries answered with the same readable record, and no hint about the key waits anywhere.
+    /// Whether all primaries answered with the same readable record, and no node stores a hint for the key.
     public var isInSync: Bool {
         let primaries = self.nodes.filter { $0.role == .primary }
         return self.nodes.allSatisfy { $0.hintsWaiting == 0 }
@@ -25,49 +25,50 @@ public struct Explanation: Hashable, Sendable {
     }
 }
 
-/// What one node knows of a key.
+/// The state of a key on one node.
 public struct ExplainedNode: Hashable, Sendable {
-    /// What a node has to do with a key. Raw values are stable.
+    /// The role of a node for a key. The raw values are stable.
     public enum Role: String, Hashable, Sendable {
-        /// Placement assigns the key's partition to it.
+        /// The node owns the key's partition.
         case primary
-        /// It only keeps hints about the key.
+        /// The node only stores hints for the key.
         case keeper
     }
 
-    /// The node's name; its NodeID when nobody knows one.
+    /// The node's name, or its ID if the name is unknown.
     public let name: String
-    /// Its NodeID, sixteen hexadecimal digits.
+    /// The node's ID, as sixteen hexadecimal digits.
     public let node: String
-    /// What it has to do with the key.
+    /// The node's role for the key.
     public let role: Role
-    /// Whether it answered. When not, what follows is empty, except for `hintsWaiting`.
+    /// Whether the node answered. If it did not, the following properties are empty, except for `hintsWaiting`.
     public let isReachable: Bool
-    /// The digest of its record; nil when it holds none that can be read.
+    /// The digest of the node's record; nil if it has no readable record.
     public let digest: UInt64?
-    /// The context of its record; nil when it holds none that can be read.
+    /// The causal context of the node's record; nil if it has no readable record.
     public let context: CausalContext?
-    /// The siblings that it holds, without their values; none with a context is a tombstone.
+    /// The siblings that the node stores, without their values. A record with a context but no siblings is a tombstone.
     public let siblings: [Sibling]
-    /// Bytes of its record.
+    /// The size of the node's record in bytes.
     public let bytes: UInt64
-    /// Nodes that keep a hint about the key for it.
+    /// The number of nodes that store a hint for this node and key.
     public let hintsWaiting: Int
-    /// Whether its record cannot be read.
+    /// Whether the node's record is unreadable.
     public let isCorrupt: Bool
-    /// The sum of the key's leaf in its hash tree; nil while the tree is not built.
+    /// The sum of the key's leaf in the node's Merkle tree; nil until the tree is built.
     public let leafSum: UInt64?
-    /// Whether it answered, and lacks something that another node's record has.
+    /// Whether the node is a primary that answered and lacks a write that another node has.
     public let isBehind: Bool
-    /// The same as `context`, for people.
+    /// The version vector of `context`, for display.
     package let vector: VersionVector?
-    /// The highest ballot of each cluster in its record; empty unless the key was written in a strict bucket.
+    /// The highest ballot of each cluster in the node's record; empty unless the key was written in a strict bucket.
     package let ballots: [Ballots.Entry]
 }
 
 extension Explanation {
-    /// What a node answered, in the words of users.
-    /// - Throws: `badRequest` when a record in it cannot be read.
+    /// Converts a node's report to the public representation.
+    ///
+    /// - Throws: `unavailable` if a record in the report cannot be decoded.
     init(_ report: ExplainReport, of name: ObjectName, members: [MemberRecord]) throws(GyreError) {
         var heads: [Siblings?] = []
         var all = Siblings()
@@ -98,7 +99,7 @@ extension Explanation {
         self.readers = report.readers.map { nodeName($0, among: members) }
     }
 
-    /// The record of an inspection without its values; nil when there is none that can be read.
+    /// Decodes the record of an inspection, which has no values. Returns nil if the node has no readable record.
     private static func siblings(_ inspection: Inspection?) throws(GyreError) -> Siblings? {
         guard let heads = inspection?.heads, heads.readableBytes > 0 else { return nil }
         guard let siblings = try? Siblings(encoded: heads) else {
@@ -109,7 +110,8 @@ extension Explanation {
 }
 
 extension GyreClient {
-    /// Asks every node that has something to do with a key what it knows of it.
+    /// Queries the state of a key on every node that is involved with it.
+    ///
     /// - Parameters:
     ///   - bucket: the bucket of the key.
     ///   - key: the key to explain.
@@ -118,14 +120,14 @@ extension GyreClient {
         try await self.explain(try Self.name(bucket, key), timeout: timeout)
     }
 
-    /// As the public one, for names that are not text.
+    /// Like the public `explain`, but accepts binary names.
     package func explain(_ name: ObjectName, timeout: Duration? = nil) async throws(GyreError) -> Explanation {
         let deadline = NIODeadline.now() + self.amount(timeout)
         guard case .explained(let report) = try await self.call(.admin(.explain(name)), until: deadline) else {
             throw Self.unexpectedResponse
         }
         let nodes = report.entries.map(\.node) + report.readers
-        // Names are for people: without them there is still something to show.
+        // It is safe to drop the error, because node IDs can be shown in place of names.
         let members = (try? await self.members(with: nodes, until: deadline)) ?? []
         return try Explanation(report, of: name, members: members)
     }

@@ -1,17 +1,19 @@
-/// What the change feed says. Pure value; safe from any thread.
+/// An event of the change feed.
 public struct FeedEvent: Sendable {
-    /// What has happened.
+    /// The kinds of event.
     public enum Kind: Sendable {
         /// A key was written or deleted.
         case changed(KeyChange)
-        /// Changes are lost to this reader. It has to list the keys again; the feed goes on from before that listing.
+        /// The reader has missed changes and must list the keys again. The feed continues from a position before that
+        /// listing.
         case listAnew
-        /// Nothing. Comes first, and then every few seconds. The changes of the nodes that it `waitsFor` come when these are back.
+        /// Reports the position without a change. This event is sent first and then every few seconds. `waitsFor` names
+        /// the unreachable nodes, whose changes are delivered when they return.
         case position(waitsFor: [String])
     }
 
-    /// What has happened.
+    /// The kind of this event.
     public let kind: Kind
-    /// A reader that has dealt with this event goes on from here. It may get some events again.
+    /// The token from which to resume after processing this event. Some events may then be delivered again.
     public let token: String
 }

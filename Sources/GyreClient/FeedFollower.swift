@@ -2,14 +2,14 @@ package import GyreBase
 package import GyreMessages
 package import NIOCore
 
-/// Sends a request of the feed to the cluster, and gives it some seconds.
+/// Sends a request of the feed to the cluster, with a timeout of several seconds.
 package typealias FeedAsk = @Sendable (ClientRequest) async throws(GyreError) -> ClientResponse
-/// Tells the time by which the expiries in the reply to a get are judged.
+/// Returns the time against which the expiry times in the response to a get are checked.
 package typealias FeedClock = @Sendable (ClientResponse) async throws(GyreError) -> WallTime
 
 /// The result of reading one key of the feed.
 package struct FeedRead<Change: Sendable>: Sendable {
-    /// The most bytes of records that a follower keeps beyond its next event.
+    /// The maximum size of the records that a follower buffers beyond its next event.
     package static var readAheadBytes: Int { 1 << 20 }
 
     /// Nil if the record was dropped, and has to be read again later.
@@ -17,7 +17,6 @@ package struct FeedRead<Change: Sendable>: Sendable {
     /// The size of the record.
     package let bytes: Int
 
-    /// Joins the parts.
     package init(change: Change?, bytes: Int) {
         self.change = change
         self.bytes = bytes
@@ -26,7 +25,7 @@ package struct FeedRead<Change: Sendable>: Sendable {
 
 /// Follows the pages of the change feed and reads their keys, for the Swift client and for the HTTP listener.
 ///
-/// A key is read only after its earlier states were handed out, so its last event has its last state.
+/// A key is read only after its earlier events have been delivered, so its last event has its latest state.
 package struct FeedFollower<Change: Sendable>: Sendable {
     /// Reads a key. The flag is true for a read ahead, and only the result of such a read may be dropped.
     package typealias Read = @Sendable (FeedName, Bool) async throws(GyreError) -> FeedRead<Change>
@@ -55,9 +54,9 @@ package struct FeedFollower<Change: Sendable>: Sendable {
         let result: Result<FeedRead<Change>, GyreError>
     }
 
-    /// What the reads of some keys have brought.
+    /// The results of reading a batch of keys.
     private struct Batch: Sendable {
-        /// By key; nil for one that has to be read again.
+        /// One entry for each key; nil if the key must be read again.
         var changes: [Change?]
         var aheadBytes = 0
         var longestBytes = 0
@@ -84,13 +83,13 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     private let ask: FeedAsk
     private let read: Read
     private var openPage: OpenPage?
-    /// In reverse order, so that the memory of an event is released when it is handed out.
+    /// The pending events in reverse order, so that the memory of an event is released when it is delivered.
     private var events: [Event] = []
-    /// How many keys the next batch has; few while values are large.
+    /// The number of keys in the next batch. It is small while values are large.
     private var batchKeys = 4
     private var toldAt: ContinuousClock.Instant?
 
-    /// Starts after `token`, or at the first `next`.
+    /// Starts after `token` or, if it is nil, at the first call of `next`.
     package init(
         bucket: BucketName?, prefix: ByteBuffer, from token: String?, ask: @escaping FeedAsk, read: @escaping Read
     ) throws(GyreError) {
@@ -137,7 +136,7 @@ package struct FeedFollower<Change: Sendable>: Sendable {
         return page
     }
 
-    /// After a failure other nodes may be up. The page begins again, with the keys first that were not read.
+    /// Fetches the open page again after a failure, because different nodes may be up now. The unread keys come first.
     private mutating func renewPage() async {
         guard let open = self.openPage.take() else { return }
         // The events that were handed out may belong to a history that has been abandoned since.
@@ -208,7 +207,7 @@ package struct FeedFollower<Change: Sendable>: Sendable {
 }
 
 extension FeedCursor {
-    /// How many bytes of logs lie between the two.
+    /// The number of log bytes between `earlier` and this cursor.
     fileprivate func distance(from earlier: FeedCursor?) -> UInt64 {
         self.places.reduce(0) { $0 &+ $1.position } &- (earlier?.places ?? []).reduce(0) { $0 &+ $1.position }
     }

@@ -2,7 +2,8 @@ package import GyreMessages
 import NIOCore
 
 extension GyreClient {
-    /// Sends all requests at once, each routed by itself, without a task for each. The results have their order.
+    /// Sends all requests at once, routing each separately, without creating a task for each. The results are in
+    /// request order.
     package func call(all requests: [ClientRequest], timeout: Duration) async -> [Result<ClientResponse, GyreError>] {
         let deadline = NIODeadline.now() + self.amount(timeout)
         return await withCheckedContinuation { continuation in

@@ -3,35 +3,37 @@ import GyreMembership
 import GyreMessages
 public import NIOCore
 
-/// How far a `clear` has come.
+/// The progress of a `clear`.
 public struct ClearProgress: Hashable, Sendable {
     /// Keys deleted so far.
     public let deleted: Int
-    /// How much of the bucket was gone through, 0 to 1.
+    /// The fraction of the bucket that has been scanned, from 0 to 1.
     public let share: Double
 }
 
 extension GyreClient {
-    /// How long a page waits that has failed, before another node is asked for it.
+    /// The delay before a failed page is retried at another node.
     private static let pause = Duration.milliseconds(100)
 
-    /// Deletes all keys that `bucket` has when this is called, or those among them that begin with `prefix`; keys that are put meanwhile stay.
+    /// Deletes the keys that exist in `bucket` at the time of the call and begin with `prefix`. Keys that are written
+    /// during the operation remain.
     ///
-    /// The nodes do the work, and it goes on when one of them dies. If this throws, some keys may be deleted and others not; to call it
-    /// again does the rest.
+    /// The nodes perform the deletion, and it continues if one of them fails. If this method throws, only some of the
+    /// keys may have been deleted. Call it again to delete the rest.
+    ///
     /// - Parameters:
     ///   - bucket: the bucket to clear.
-    ///   - prefix: what the deleted keys begin with.
+    ///   - prefix: only keys with this prefix are deleted.
     ///   - progress: called periodically with the progress so far.
     /// - Returns: how many keys were deleted.
-    /// - Throws: `GyreError` when nothing went forward for ten times `ClientOptions.timeout`. If keys may have been deleted,
-    ///   `mayHaveHappened` is true and the message has the number of confirmed deletions.
+    /// - Throws: `GyreError` if there is no progress for ten times `ClientOptions.timeout`. If keys may have been
+    ///   deleted, `mayHaveHappened` is true and the message has the number of confirmed deletions.
     @discardableResult
     public func clear(
         bucket: String, prefix: ByteBuffer = ByteBuffer(),
         progress: @escaping @Sendable (ClearProgress) -> Void = { _ in }
     ) async throws(GyreError) -> Int {
-        // A node of an older program would close the connection.
+        // Check the versions first, because an older node would close the connection on a clear request.
         guard case .status(let status) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let members = status.members.map(\.record).filter { $0.state != .removed }
         if let late = members.first(where: { $0.format < .tombstoneGC }) {

@@ -6,9 +6,9 @@ import NIOCore
 
 /// The client judges expiries by the cluster's time, because the clock of its own machine may be wrong.
 extension GyreClient {
-    /// The time by which the expiries in the reply to a get are judged.
+    /// Returns the time against which the expiry times in the response to a get are checked.
     ///
-    /// If nothing in the reply can expire, it is zero, so that most reads never wait for a status report.
+    /// If nothing in the response can expire, the result is zero, so that most reads never wait for a status report.
     func expiryTime(for response: ClientResponse, timeout: Duration?) async throws(GyreError) -> WallTime {
         // The caller reports a record that cannot be decoded.
         guard case .found(let record) = response, let siblings = try? Siblings(encoded: record),
@@ -34,8 +34,8 @@ extension StatusReport {
 }
 
 extension WallTime {
-    /// The time at the start of a read, if this is the present time. Hash fields are judged by it, because a field that
-    /// expires later may have received a new TTL since it was read.
+    /// Converts the current time to the time at which a read started. Hash fields are checked against that time,
+    /// because a field that expires later may have received a new TTL since it was read.
     func rewound(to start: NIODeadline) -> WallTime {
         let elapsed = UInt64(clamping: (NIODeadline.now() - start).nanoseconds / 1_000_000)
         return WallTime(milliseconds: self.milliseconds - min(self.milliseconds, elapsed))

@@ -4,19 +4,22 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Collections: values whose members merge one by one, so that nothing is lost where several change them at the same time.
+/// Operations on collections. Their members merge individually, so concurrent changes are not lost.
 extension GyreClient {
-    /// What the set, hash, list or the like under a key holds; nil when nothing is there.
-    /// - Throws: `GyreError`; `badRequest` for a value of another type.
+    /// Returns the set, hash, list or other collection that is stored under a key, or nil if the key does not exist.
+    ///
+    /// - Throws: `GyreError`. Its code is `badRequest` if the value is not a collection.
     public func collection(bucket: String, key: String, timeout: Duration? = nil) async throws(GyreError)
         -> StoredCollection?
     {
         try await self.collection(Self.name(bucket, key), timeout: timeout)
     }
 
-    /// Changes members of a set, hash, sorted set or list, all of them or none; one that is not there comes into being.
-    /// - Returns: what it holds then.
-    /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` for a value of another type.
+    /// Atomically changes members of a set, hash, sorted set or list. The collection is created if it does not exist.
+    ///
+    /// - Returns: the collection after the changes.
+    /// - Throws: `GyreError`. Its code is `badRequest` if the value has another type. Check `mayHaveHappened` before
+    ///   you retry.
     @discardableResult
     public func change(
         bucket: String, key: String, _ changes: [MemberChange], reads: ReplicaCount = .standard,
@@ -26,7 +29,7 @@ extension GyreClient {
         return try await self.change(Self.name(bucket, key), changes, quorums, timeout: timeout).value
     }
 
-    /// As the public one, for names that are not text.
+    /// Like the public `collection`, but accepts binary names.
     package func collection(_ name: ObjectName, reads: ReplicaCount = .standard, timeout: Duration? = nil)
         async throws(GyreError) -> StoredCollection?
     {
@@ -35,7 +38,7 @@ extension GyreClient {
         return key.exists ? StoredCollection(MemberListing(all, at: key.now)) : nil
     }
 
-    /// As the public one, for names that are not text.
+    /// Like the public `change`, but accepts binary names.
     package func change(
         _ name: ObjectName, _ changes: [MemberChange], _ quorums: WriteQuorums, timeout: Duration? = nil
     ) async throws(GyreError) -> AfterRead<StoredCollection> {

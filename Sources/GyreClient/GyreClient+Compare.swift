@@ -3,7 +3,8 @@ package import GyreMessages
 import NIOCore
 
 extension GyreClient {
-    /// What `node` itself holds of a partition. Asked again while the node is at a limit, for at most `timeout` together.
+    /// Queries the local replica of a partition on `node`. The request is repeated while the node is overloaded, for at
+    /// most `timeout`.
     package func compare(
         _ partition: Int, _ question: ExchangeQuestion, at node: NodeID, timeout: Duration
     ) async throws(GyreError) -> ExchangeAnswer {

@@ -3,12 +3,15 @@ import GyreCausality
 package import GyreData
 import GyreMessages
 
-/// Counters: numbers that many may add to at the same time, also where they cannot reach each other. Every increment is in the sum once.
+/// Operations on counters. Clients can increment a counter concurrently, even during a network partition. Each
+/// increment is counted once.
 extension GyreClient {
-    /// Adds `change` to the number under a key; a key that is not there begins at 0, and one that has a TTL keeps it.
-    /// - Returns: the new value. In a strict bucket, it is the result of exactly this increment. In other buckets, it may
-    ///   include later increments of other clients.
-    /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again. `badRequest` when the value is no number, or the sum would leave 64 bits.
+    /// Adds `change` to a counter. A key that does not exist starts at 0. A key that has a TTL keeps it.
+    ///
+    /// - Returns: the new value. In a strict bucket, it is the result of exactly this increment. In other buckets, it
+    ///   may include later increments of other clients.
+    /// - Throws: `GyreError`. Its code is `badRequest` if the value is not an integer or the sum would overflow 64
+    ///   bits. Check `mayHaveHappened` before you retry.
     @discardableResult
     public func increment(
         bucket: String, key: String, by change: Int64 = 1, reads: ReplicaCount = .standard,
@@ -18,12 +21,12 @@ extension GyreClient {
         return try await self.increment(Self.name(bucket, key), by: change, quorums, timeout: timeout).value
     }
 
-    /// The number under a key; nil when nothing is there.
+    /// Returns the value of a counter, or nil if the key does not exist.
     public func count(bucket: String, key: String, timeout: Duration? = nil) async throws(GyreError) -> Int64? {
         try await self.count(Self.name(bucket, key), timeout: timeout)
     }
 
-    /// As the public one, for names that are not text.
+    /// Like the public `increment`, but accepts binary names.
     package func increment(
         _ name: ObjectName, by change: Int64, _ quorums: WriteQuorums, timeout: Duration? = nil
     ) async throws(GyreError) -> AfterRead<Int64> {
@@ -39,7 +42,7 @@ extension GyreClient {
         return AfterRead(value: latest, readBelowQuorum: false)
     }
 
-    /// As the public one, for names that are not text.
+    /// Like the public `count`, but accepts binary names.
     package func count(_ name: ObjectName, reads: ReplicaCount = .standard, timeout: Duration? = nil)
         async throws(GyreError) -> Int64?
     {
@@ -49,7 +52,7 @@ extension GyreClient {
 }
 
 extension GyreError {
-    /// Why a key cannot be used as a counter or a collection.
+    /// Creates the error for a key that cannot be used as a counter or a collection.
     package init(_ error: KeyError) { self.init(Failure(error)) }
 
     static func on<Value>(_ body: () throws(Failure) -> Value) throws(GyreError) -> Value {

@@ -4,7 +4,7 @@ import GyreMessages
 import NIOCore
 
 extension GyreClient {
-    /// Has a node apply an operation to a counter or a collection, without a lock.
+    /// Asks a node to apply an operation to a counter or a collection, without a lock.
     func apply(
         _ operation: KeyOperation, to name: ObjectName, _ quorums: WriteQuorums,
         primaryWrites: QuorumSize = .standard, timeout: Duration?

@@ -8,14 +8,14 @@ import NIOCore
 extension GyreClient {
     private static let (segmentTimeout, pinSeconds) = (Duration.seconds(30), 3_600 as UInt64)
 
-    /// The answer to a get as it is stored, which for a long list is its head and for a large collection its journal.
+    /// Reads a key in its stored form. For a long list that is the head, and for a large collection it is the journal.
     package func stored(_ name: ObjectName) async throws(GyreError) -> ClientResponse {
         var get = GetRequest(name: name, reads: .quorum, primaryReads: .matching)
         get.journal = .whole
         return try await self.call(.get(get), timeout: Self.segmentTimeout)
     }
 
-    /// All long lists with their bytes.
+    /// Returns all long lists and their sizes in bytes.
     package func longLists(timeout: Duration) async throws(GyreError) -> [ObjectName: Int] {
         var (found, cursor) = ([ObjectName: Int](), String?.none)
         repeat {
@@ -35,7 +35,7 @@ extension GyreClient {
         return found
     }
 
-    /// Reads a key, and a long list whole as it was at one moment.
+    /// Reads a key. If it is a long list, the result is a consistent snapshot of all its elements.
     package func whole(_ name: ObjectName, at now: WallTime) async throws -> KeyState {
         var (values, gone) = ([SegmentID: ByteBuffer](), Set<SegmentID>())
         reading: while true {
@@ -54,7 +54,10 @@ extension GyreClient {
         }
     }
 
-    /// Lets `segments` store those of a list on W owners, a majority at least, and then `head` the list itself, while no node deletes any of these families.
+    /// Stores a long list while pinning `families`, so that no node deletes their segments.
+    ///
+    /// First `segments` is called to store the segments on W owners, but at least on a majority. Then `head` is called
+    /// to store the list itself.
     package func store(
         list name: ObjectName, families: Set<UInt64>, at now: UInt64, segments: (QuorumSize) async throws -> Void,
         head: () async throws -> Void
@@ -82,6 +85,6 @@ extension GyreClient {
 }
 
 extension [SegmentID] {
-    /// Those first that consumers reach first.
+    /// The segments alternately from the front and the back, because consumers remove those at the ends first.
     package var fromBothEnds: [SegmentID] { self.indices.map { self[$0 % 2 == 0 ? $0 / 2 : self.count - 1 - $0 / 2] } }
 }

@@ -3,9 +3,9 @@ import GyreMembership
 package import GyreMessages
 package import NIOCore
 
-/// Questions to one certain node, and the names of nodes.
+/// Lookup of the members of the cluster and their names.
 extension GyreClient {
-    /// The members that this client knows of, asked for when one of `wanted` is not among them.
+    /// Returns the known members. The list is refreshed first if it lacks a node in `wanted`.
     func members(with wanted: [NodeID], until deadline: NIODeadline) async throws(GyreError) -> [MemberRecord] {
         let known = await self.knownMembers()
         if wanted.allSatisfy({ node in known.contains { $0.node == node } }) { return known }
@@ -13,7 +13,7 @@ extension GyreClient {
         return await self.knownMembers()
     }
 
-    /// A report of any node, which is also taken into this client's view of the cluster.
+    /// Fetches a status report from any node, and updates this client's view of the cluster with it.
     package func freshReport(until deadline: NIODeadline) async throws(GyreError) -> StatusReport {
         guard case .status(let report) = try await self.call(.admin(.status), until: deadline) else {
             throw Self.unexpectedResponse
@@ -34,7 +34,7 @@ extension GyreClient {
     }
 }
 
-/// What to call `node`: its name, or its NodeID when nobody knows one.
+/// Returns the name of `node`, or its ID if the name is unknown.
 func nodeName(_ node: NodeID, among members: [MemberRecord]) -> String {
     members.first { $0.node == node }?.name ?? node.description
 }

@@ -2,9 +2,9 @@ import GyreBase
 import GyreData
 import GyreMessages
 
-/// Key operations for nodes before `FormatVersion.keyOperations`, which only get and put.
+/// Key operations for nodes older than `FormatVersion.keyOperations`, which support only get and put.
 extension GyreClient {
-    /// Reads the key, applies the operation here, and writes the result.
+    /// Reads the key, applies the operation in the client, and writes the result.
     func applyInClient(
         _ request: KeyOperationRequest, readWithin readTime: CallTime, timeout: Duration?
     ) async throws(GyreError) -> KeyOutcome {

@@ -4,11 +4,10 @@ import NIOCore
 
 /// R and W of an operation that reads a key and then writes it.
 package struct WriteQuorums: Sendable {
-    /// `standard` leaves R to the operation, and allows the fallback to W replicas.
+    /// R. With `standard`, the operation chooses R and may fall back to reading W replicas.
     package var reads: ReplicaCount
     package var writes: ReplicaCount
 
-    /// Joins the two.
     package init(reads: ReplicaCount = .standard, writes: ReplicaCount = .standard) {
         self.reads = reads
         self.writes = writes
@@ -27,12 +26,12 @@ package struct WriteQuorums: Sendable {
 /// The result of an operation that has read its key before writing it.
 package struct AfterRead<Value: Sendable>: Sendable {
     package let value: Value
-    /// As `WriteResult.readBelowQuorum`.
+    /// See `WriteResult.readBelowQuorum`.
     package let readBelowQuorum: Bool
 }
 
 extension GyreClient {
-    /// The read that precedes a write, with the R of `request` unless `quorums` names another.
+    /// Performs the read that precedes a write. It uses the R of `request` unless `quorums` specifies one.
     func readBeforeWrite(
         _ request: GetRequest, _ quorums: WriteQuorums, within time: CallTime
     ) async throws(GyreError) -> AfterRead<ClientResponse> {
@@ -44,11 +43,12 @@ extension GyreClient {
         }
     }
 
-    /// Runs an `attempt` that begins with a read, and passes it the R of that read (nil for its own default) and the time for it.
+    /// Runs an `attempt` that begins with a read, and passes it the R (nil for its own default) and the time limit of
+    /// that read.
     ///
-    /// A caller who accepts a write on fewer replicas than a quorum wants it to succeed while the others are down. So if too few replicas
-    /// answer, the key is read from W replicas instead. That loses no data: the write does not replace values that the read has missed.
-    /// An attempt that may have had an effect is never repeated.
+    /// A caller that accepts a write on fewer replicas than a quorum wants it to succeed while the others are down. So
+    /// if too few replicas answer, the key is read from W replicas instead. That loses no data, because the write does
+    /// not replace values that the read has missed. An attempt that may have had an effect is never repeated.
     func withReadFallback<Value: Sendable>(
         in bucket: ByteBuffer, _ quorums: WriteQuorums, within time: CallTime,
         attempt: (_ reads: QuorumSize?, _ readTime: CallTime) async throws(GyreError) -> Value

@@ -3,8 +3,10 @@ package import GyreMessages
 import NIOCore
 
 extension GyreClient {
-    /// Returns when every region has all that any region had acknowledged before the call. That needs all nodes of all regions.
-    /// - Throws: `GyreError`; `timeout` when the regions are not so far by then.
+    /// Waits until every region has all writes that any region acknowledged before the call. All nodes of all regions
+    /// must be up.
+    ///
+    /// - Throws: `GyreError`. Its code is `timeout` if the regions do not catch up in time.
     public func waitForRegions(timeout: Duration = .seconds(60)) async throws(GyreError) {
         let deadline = ContinuousClock.now + timeout
         repeat {
@@ -37,11 +39,14 @@ extension GyreClient {
         }
     }
 
-    /// Lets only one region write a bucket, or with nil all. When the home moves, nobody writes it until the new one has the old one's writes.
+    /// Sets the home region of a bucket, which is the only region that may write to it. While the home moves, no region
+    /// accepts writes until the new home has received the writes of the old one.
+    ///
     /// - Parameters:
     ///   - bucket: the bucket whose home is set.
-    ///   - region: the new home; nil for none.
-    ///   - force: moves the home immediately, as when the old home is lost. The old home accepts writes until it learns of the move.
+    ///   - region: the new home; nil to let all regions write.
+    ///   - force: moves the home immediately, as when the old home is lost. The old home accepts writes until it learns
+    ///     of the move.
     ///   - timeout: how long to wait for the move to complete.
     /// - Throws: `GyreError`.
     @discardableResult
@@ -50,7 +55,7 @@ extension GyreClient {
     {
         if let reason = region.flatMap(RegionRecord.objection) { throw GyreError(.badRequest, reason) }
         let (deadline, before) = (ContinuousClock.now + timeout, try await self.bucket(bucket))
-        // Most of the way is done while the old home still takes writes.
+        // Let the regions catch up first, while the old home still accepts writes.
         if !force, let region, before.home ?? region != region { try await self.waitForRegions(timeout: timeout) }
         let change = BucketChange.home(region.map { BucketHome($0, isMoving: !force) })
         var now = try Self.bucket(in: await self.call(.admin(.bucketSet(Self.bucketName(bucket), [change]))))

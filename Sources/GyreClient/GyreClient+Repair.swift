@@ -5,14 +5,17 @@ import NIOCore
 
 /// Anti-entropy on demand.
 extension GyreClient {
-    /// Starts to compare the owners of each partition and to mend what differs; returns at once with the first counts.
+    /// Starts a repair, which compares the owners of each partition and fixes their differences. Returns immediately
+    /// with the initial progress.
     ///
-    /// The node that happens to be asked coordinates the repair. It goes on without this client, and ends with that node.
+    /// The node that receives the request coordinates the repair. The repair continues if this client disconnects, but
+    /// ends if that node stops.
+    ///
     /// - Parameters:
     ///   - options: what to repair.
     ///   - timeout: how long the start may take; nil for the client's default.
-    /// - Throws: `badRequest` for a partition, bucket or node that is not there; `connectionLost` with `mayHaveHappened`
-    ///   when it may have started all the same.
+    /// - Throws: `badRequest` if the partition, bucket or node is invalid. After `connectionLost` with
+    ///   `mayHaveHappened`, the repair may have started.
     public func startRepair(
         _ options: RepairOptions = RepairOptions(), timeout: Duration? = nil
     ) async throws(GyreError) -> RepairProgress {
@@ -34,20 +37,22 @@ extension GyreClient {
         return try Self.progress(response, of: id, members: report.members.map(\.record))
     }
 
-    /// How far a repair has come, from the node that coordinates it.
+    /// Fetches the progress of a repair from its coordinator.
+    ///
     /// - Parameters:
-    ///   - id: the repair, as `startRepair` returned it.
-    ///   - timeout: how long the answer may take; nil for the client's default.
-    /// - Throws: `unavailable` when that node cannot be reached; `badRequest` when it knows no such repair.
+    ///   - id: the ID that `startRepair` returned.
+    ///   - timeout: the time limit; nil for the client's default.
+    /// - Throws: `unavailable` if the coordinator is unreachable, or `badRequest` if it does not know the repair.
     public func repairProgress(_ id: RepairID, timeout: Duration? = nil) async throws(GyreError) -> RepairProgress {
         try await self.askCoordinator(of: id, .admin(.repairCounts(id: id.number)), timeout: timeout)
     }
 
-    /// Stops a repair; what it has repaired stays repaired. Stopping one that is over changes nothing.
+    /// Cancels a repair. Keys that were repaired stay repaired. Cancelling a repair that has ended has no effect.
+    ///
     /// - Parameters:
-    ///   - id: the repair, as `startRepair` returned it.
-    ///   - timeout: how long the answer may take; nil for the client's default.
-    /// - Throws: as `repairProgress`.
+    ///   - id: the ID that `startRepair` returned.
+    ///   - timeout: the time limit; nil for the client's default.
+    /// - Throws: the same errors as `repairProgress`.
     @discardableResult
     public func cancelRepair(_ id: RepairID, timeout: Duration? = nil) async throws(GyreError) -> RepairProgress {
         try await self.askCoordinator(of: id, .admin(.repairCancel(id: id.number)), timeout: timeout)

@@ -118,7 +118,7 @@ private struct UpdateAttempt: Sendable {
             _ = try await self.client.put(self.name, value: value.bytes, options: value.applied(to: options))
             return true
         } catch {
-            // The next attempt reads the siblings that have filled the key, and replaces them.
+            // The key has too many siblings. The next attempt reads and replaces them.
             guard error.cause == .tooLarge(limit: UInt64(Siblings.siblingsMax)) else { throw error }
             return false
         }
@@ -146,7 +146,7 @@ private struct UpdateAttempt: Sendable {
         return .milliseconds(Int64(clamping: expiry - min(expiry, now)))
     }
 
-    /// Refuses what a conditional write cannot guarantee.
+    /// Throws if a conditional write cannot guarantee the update in this bucket with these quorums.
     private static func checkConditionalWrite(
         in bucket: Bucket, with client: GyreClient, _ quorums: WriteQuorums, timeout: Duration?
     ) async throws(GyreError) {

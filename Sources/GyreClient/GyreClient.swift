@@ -15,10 +15,10 @@ import NIOPosix
 
 /// A client of a Gyre cluster.
 ///
-/// Knows the ring, sends each operation straight to an owner of its key, and goes on when nodes fail. All calls may be
-/// made at once and from any thread; they share `ClientOptions.connectionsPerNode` connections to each node, and those that exceed
-/// what a connection takes wait for their turn. A call ends when it is done, when its timeout has passed, or when its task is
-/// cancelled, whichever comes first. The connections end with `close()`, and with the client itself.
+/// The client knows the ring, sends each operation directly to an owner of its key, and fails over when nodes are down.
+/// You can make concurrent calls from any thread. They share `ClientOptions.connectionsPerNode` connections to each
+/// node, and are queued when those connections are busy. A call ends when it completes, times out, or its task is
+/// cancelled. The connections are closed when you call `close()` or release the client.
 ///
 /// The client logs unavailable nodes and a new cluster ID at the level `warning`, recovered nodes at `info`, and
 /// retries at `debug`. Messages can name keys, but never contain values or credentials.
@@ -33,7 +33,7 @@ import NIOPosix
 /// await client.close()
 /// ```
 public final class GyreClient: Sendable {
-    /// How this client behaves.
+    /// The configuration of this client.
     public let options: ClientOptions
     let logger: Logger?
     let encoder: any ValueEncoder
@@ -41,21 +41,23 @@ public final class GyreClient: Sendable {
     let loop: any EventLoop
     private let core: NIOLoopBoundBox<RoutedClient?>
     let requests: RequestIDs
-    /// Whether it was closed, or its loop shut down, which takes no more work then.
+    /// Whether the client was closed or its event loop has shut down. No more work may be submitted to the loop after
+    /// that.
     private let isOver = NIOLockedValueBox(false)
-    /// Ends with `close()`; `run` waits for it.
+    /// A stream that `close()` finishes. `run` waits for its end.
     let lifetime = AsyncStream<Never>.makeStream()
 
-    /// Starts to look for the cluster in the background; nothing is connected yet when this returns.
+    /// Creates a client and starts to discover the cluster in the background. It does not wait for a connection.
+    ///
     /// - Parameters:
-    ///   - nodes: `host:port` of one node or more; the others are learned from them. Or the path of the `admin.sock` in a node's data
-    ///     directory, over which that node is asked, with all rights.
-    ///   - options: how the client behaves.
-    ///   - group: where its one event loop comes from; nil for the process's shared group.
+    ///   - nodes: the `host:port` of one or more nodes, from which the client learns the others. Alternatively, pass
+    ///     the path of `admin.sock` in a node's data directory to send all requests to that node with full permissions.
+    ///   - options: the configuration of the client.
+    ///   - group: provides the client's event loop; nil for the process's shared group.
     ///   - logger: receives messages about unreachable nodes and retries. With nil, the client logs nothing.
     ///   - encoder: encodes `Encodable` values, unless a call specifies another encoder.
     ///   - decoder: decodes `Decodable` values, unless a call specifies another decoder.
-    /// - Throws: `badRequest` when `nodes` is empty, one of them is not `host:port`, or `options.clusterID` is not a cluster ID.
+    /// - Throws: `badRequest` if `nodes` is empty, an address is invalid, or `options.clusterID` is not a cluster ID.
     public convenience init(
         nodes: [String], options: ClientOptions = ClientOptions(), group: (any EventLoopGroup)? = nil,
         logger: Logger? = nil, encoder: any ValueEncoder = JSONEncoder(), decoder: any ValueDecoder = JSONDecoder()
@@ -65,7 +67,7 @@ public final class GyreClient: Sendable {
             decoder: decoder)
     }
 
-    /// As the public one, with connections that are encrypted in another way than `options` say.
+    /// Like the public initializer, but `encryption` overrides the TLS settings in `options`.
     package init(
         nodes: [String], options: ClientOptions, encryption: ConnectionEncryption?,
         group: (any EventLoopGroup)? = nil, logger: Logger? = nil, encoder: any ValueEncoder = JSONEncoder(),
@@ -113,8 +115,9 @@ public final class GyreClient: Sendable {
         self.loop.execute { core.value?.close() }
     }
 
-    /// Stores `value`.
-    /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again.
+    /// Stores `value` under a key.
+    ///
+    /// - Throws: `GyreError`. Check `mayHaveHappened` before you retry.
     @discardableResult
     public func put(
         bucket: String, key: String, value: ByteBuffer, options: PutOptions = PutOptions()
@@ -122,7 +125,7 @@ public final class GyreClient: Sendable {
         try await self.put(Self.name(bucket, key), value: value, options: options)
     }
 
-    /// Reads a key; a key that is not there is a result without siblings, not an error.
+    /// Reads a key. If the key does not exist, the result has no siblings and no error is thrown.
     public func get(
         bucket: String, key: String, options: GetOptions = GetOptions()
     ) async throws(GyreError) -> GetResult {
@@ -137,7 +140,8 @@ public final class GyreClient: Sendable {
         try await self.delete(Self.name(bucket, key), options: options)
     }
 
-    /// Ends all connections. Calls in flight fail; later ones fail with `closed`. A client that is dropped does the same by itself.
+    /// Closes all connections. Calls in flight fail, and later calls fail with `closed`. Releasing the client has the
+    /// same effect.
     public func close() async {
         await withCheckedContinuation { continuation in
             self.onLoop { client in
@@ -149,9 +153,9 @@ public final class GyreClient: Sendable {
         self.lifetime.continuation.finish()
     }
 
-    // MARK: - For programs of the project
+    // MARK: - Package API
 
-    /// As the public one, for names that are not text.
+    /// Like the public `put`, but accepts binary names.
     package func put(
         _ name: ObjectName, value: ByteBuffer, options: PutOptions
     ) async throws(GyreError) -> WriteResult {
@@ -170,12 +174,13 @@ public final class GyreClient: Sendable {
         return result
     }
 
-    /// As the public one, for names that are not text.
+    /// Like the public `get`, but accepts binary names.
     package func get(_ name: ObjectName, options: GetOptions) async throws(GyreError) -> GetResult {
         try await self.getWithRecord(name, options).result
     }
 
-    /// A get, and from the same read the members if every sibling is a collection. `now` is the time by which expiries are judged.
+    /// Reads a key, and also returns its members if every sibling is a collection. `now` is the time used to check for
+    /// expiry.
     package func getWithMembers(
         _ name: ObjectName, options: GetOptions
     ) async throws(GyreError) -> (result: GetResult, collection: StoredCollection?, now: WallTime) {
@@ -187,7 +192,7 @@ public final class GyreClient: Sendable {
         return (result, StoredCollection(shown: siblings, at: now.rewound(to: began).milliseconds), now)
     }
 
-    /// A get, with the response that it was made from.
+    /// Reads a key, and returns both the result and the raw response.
     func getWithRecord(
         _ name: ObjectName, _ options: GetOptions
     ) async throws(GyreError) -> (result: GetResult, response: ClientResponse) {
@@ -198,14 +203,14 @@ public final class GyreClient: Sendable {
         return (try self.result(of: response, for: name), response)
     }
 
-    /// What the response to a get means to a program.
+    /// Converts the response to a get into the public result.
     func result(of response: ClientResponse, for name: ObjectName) throws(GyreError) -> GetResult {
         let (context, versions) = try Self.found(response)
         let siblings = versions.map { Sibling($0, decoder: self.decoder) }
         return GetResult(context: CausalContext(context, of: name), siblings: siblings)
     }
 
-    /// As the public one, for names that are not text.
+    /// Like the public `delete`, but accepts binary names.
     package func delete(_ name: ObjectName, options: DeleteOptions) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
@@ -220,12 +225,12 @@ public final class GyreClient: Sendable {
         return result
     }
 
-    /// Any request, routed and retried as `RoutedClient` does it; nil for the default timeout.
+    /// Sends any request, with the routing and retries of `RoutedClient`. A nil `timeout` means the default.
     package func call(_ request: ClientRequest, timeout: Duration? = nil) async throws(GyreError) -> ClientResponse {
         try await self.call(request, within: self.time(timeout))
     }
 
-    /// As the other, with a moment at which it ends.
+    /// Like `call(_:timeout:)`, but with an absolute deadline.
     func call(_ request: ClientRequest, until deadline: NIODeadline) async throws(GyreError) -> ClientResponse {
         try await self.call(request, within: CallTime(deadline: deadline))
     }
@@ -241,7 +246,7 @@ public final class GyreClient: Sendable {
         }
     }
 
-    /// Asks exactly `node`.
+    /// Sends `request` to `node` and to no other node.
     package func ask(
         _ node: NodeID, _ request: ClientRequest, until deadline: NIODeadline
     ) async throws(GyreError) -> ClientResponse {
@@ -251,7 +256,7 @@ public final class GyreClient: Sendable {
         }
     }
 
-    /// Runs `body` on the loop, with nil if the client was closed.
+    /// Runs `body` on the event loop. If the client was closed, `body` is called immediately with nil.
     func onLoop(_ body: @escaping @Sendable (RoutedClient?) -> Void) {
         guard !self.isOver.withLockedValue({ $0 }) else { return body(nil) }
         let core = self.core
@@ -265,7 +270,7 @@ public final class GyreClient: Sendable {
         guard !Task.isCancelled else { throw .cancelled(mayHaveHappened: false) }
         let operation = NIOLoopBoundBox<RoutedOperation?>.makeEmptyBox(
             valueType: RoutedOperation.self, eventLoop: self.loop)
-        // A client that was closed has ended the operation itself.
+        // If the client was closed, closing has already ended the operation.
         let cancel: @Sendable () -> Void = { self.onLoop { if $0 != nil { operation.value?.cancel() } } }
         let result = await withTaskCancellationHandler {
             await withCheckedContinuation {
@@ -274,7 +279,8 @@ public final class GyreClient: Sendable {
                     guard let client else { return continuation.resume(returning: .failure(.closed)) }
                     operation.value = start(client) { continuation.resume(returning: $0) }
                 }
-                // Cancelled just before: the handler came to the loop first, and found nothing to cancel.
+                // If the task was cancelled just now, the handler may have reached the loop before the operation
+                // existed.
                 if Task.isCancelled { cancel() }
             }
         } onCancel: {
@@ -306,19 +312,19 @@ public final class GyreClient: Sendable {
         }
     }
 
-    /// What a call may take that says `timeout`; nil for the default.
+    /// Returns the time limits of a call with the given `timeout`; nil means the default.
     func time(_ timeout: Duration?) -> CallTime {
         let amount = self.amount(timeout)
         guard timeout == nil else { return CallTime(deadline: .now() + amount) }
         return CallTime(deadline: .now() + self.amount(self.options.queueTimeout) + amount, timeout: amount)
     }
 
-    /// A timeout of a call in the units of the loop; nil for the default.
+    /// Converts `timeout` to a `TimeAmount`; nil means the default.
     package func amount(_ timeout: Duration?) -> TimeAmount {
         .nanoseconds(max(0, (timeout ?? self.options.timeout).span.nanoseconds))
     }
 
-    /// What is stored beside a value; refuses what is above a limit.
+    /// Builds the metadata that is stored with a value. Throws if it exceeds a size limit.
     static func metadata(_ contentType: String, _ fields: [UserMetadata]) throws(GyreError) -> VersionMetadata {
         do throws(DecodeError) {
             return try VersionMetadata(
@@ -330,7 +336,7 @@ public final class GyreClient: Sendable {
         }
     }
 
-    /// The name of a key given as text; refuses what is above a limit.
+    /// Builds an object name from strings. Throws if the bucket or the key is empty or too long.
     static func name(_ bucket: String, _ key: String) throws(GyreError) -> ObjectName {
         do throws(ObjectNameError) {
             return try ObjectName(bucket: ByteBuffer(string: bucket), key: ByteBuffer(string: key))
@@ -366,13 +372,14 @@ public final class GyreClient: Sendable {
         return WriteResult(context: CausalContext(context, of: name), acks: Int(acks), needed: Int(needed))
     }
 
-    /// What to say about an answer that does not belong to its question.
+    /// The error for a response that does not match its request.
     static var unexpectedResponse: GyreError {
         GyreError(.unavailable, "the node sent an unexpected response")
     }
 }
 
-/// Until when a call may take, and how long each of its requests from when its turn comes.
+/// The overall deadline of a call, and the timeout of each of its requests, which starts when the request leaves the
+/// queue.
 struct CallTime {
     let deadline: NIODeadline
     var timeout = TimeAmount.nanoseconds(.max)

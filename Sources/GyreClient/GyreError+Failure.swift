@@ -3,13 +3,12 @@ package import GyreMessages
 
 /// The public code and the text of each failure that a node reports. HTTP statuses and exit codes follow from the code.
 extension GyreError {
-    /// The error for a failure. A read has no effect, however it ends.
+    /// Creates the error for `failure`. For a read, `mayHaveHappened` is always false.
     package init(_ failure: Failure, isRead: Bool) {
         self.init(failure)
         if isRead { self.mayHaveHappened = false }
     }
 
-    /// The error for a failure.
     package init(_ failure: Failure) {
         self =
             switch failure {

@@ -7,31 +7,32 @@ package import GyreMessages
     public import Foundation
 #endif
 
-/// Why an operation did not succeed: a stable code for programs, one sentence for people, and what to try.
-///
-/// Pure value; safe from any thread.
+/// The reason why an operation failed. It has a stable code for programs, a human-readable message, and a hint on what
+/// to try.
 public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The kind of failure. Raw values are stable, and no case is added, so that programs may switch over all of them; `name` tells more.
+    /// The kind of failure. The raw values are stable and no cases will be added, so you can switch over them
+    /// exhaustively. `name` is more specific.
     public enum Code: String, Hashable, Sendable, CaseIterable {
-        /// Too few replicas, or not the one node that is needed, could be reached; nothing happened that anybody knows of.
+        /// Too few replicas were reachable, or a required node was not. The operation had no known effect.
         case unavailable
-        /// Some replicas took the write, fewer than asked for.
+        /// Fewer replicas than required acknowledged the write. It may still take effect.
         case unknown
         /// A limit of the node or of this client was reached.
         case overloaded
-        /// Something exceeds a limit.
+        /// The request or the key exceeds a limit.
         case tooLarge
         /// The deadline passed.
         case timeout
-        /// The request makes no sense, or what was found is not what it asked for (`found`). Also where `isDenied` is set.
+        /// The request is invalid, the stored value is not what it expected (see `found`), or access was denied (see
+        /// `isDenied`).
         case badRequest
-        /// No node that could be reached is a member of the cluster yet.
+        /// None of the reachable nodes is a member of the cluster yet.
         case notMember
         /// Every replica that answered holds a corrupt record, or a part of the value is missing.
         case corrupt
-        /// A live value is there, and the put asked for none; or a transaction or an update had a conflict in every attempt.
+        /// A put with `ifAbsent` found a value, or every attempt of a transaction or an update had a conflict.
         case exists
-        /// No node could be connected to.
+        /// The client could not connect to any node.
         case noNodeReachable
         /// The connection was lost before the answer came.
         case connectionLost
@@ -41,13 +42,13 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// The kind of failure.
     public let code: Code
-    /// What happened, one sentence without the code.
+    /// A one-sentence description of the failure, without the code.
     public internal(set) var message: String
-    /// What to do next in a program, one sentence; empty when there is nothing to say.
+    /// One sentence on what the program can do next; empty if there is no advice.
     public internal(set) var hint: String
-    /// As `hint`, for whoever types `gyre` commands.
+    /// Like `hint`, but for users of the `gyre` command.
     package var commandHint: String
-    /// Replicas needed, for `unavailable` and `unknown`.
+    /// The number of replicas required, for `unavailable` and `unknown`.
     public let needed: Int?
     /// Replicas that answered, for `unavailable` and `unknown`.
     public let got: Int?
@@ -55,7 +56,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     public let limit: UInt64?
     /// Whether the write may have happened or may yet happen, in whole or in part. Always false for reads.
     public internal(set) var mayHaveHappened: Bool
-    /// Whether the login was refused, or is missing, or this user may not do that; then `name` is `denied`.
+    /// Whether authentication failed or is missing, or the user lacks permission. If so, `name` is `denied`.
     public internal(set) var isDenied = false
     /// Whether the call ended early because its task was cancelled.
     public internal(set) var isCancelled = false
@@ -63,12 +64,11 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     var isUnsupported = false
     /// For `noNodeReachable`: whether some node has answered, so that the client's addresses are not at fault.
     package internal(set) var hasReachedCluster = false
-    /// What a key holds whose value was asked for as one type, when it has several values or one of another type.
+    /// The contents of the key, if a typed read failed because the key has several values or a value of another type.
     public internal(set) var found: GetResult?
     /// The failure that this error reports; nil for errors that only clients have.
     package internal(set) var cause: Failure?
 
-    /// Joins the parts.
     package init(
         _ code: Code, _ message: String, try hint: String = "", command commandHint: String? = nil,
         needed: Int? = nil, got: Int? = nil, limit: UInt64? = nil, mayHaveHappened: Bool = false
@@ -83,7 +83,7 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         self.mayHaveHappened = mayHaveHappened
     }
 
-    /// Whether a put was refused because disks are full; deletes still work then.
+    /// Whether a put was refused because disks are full. Deletes still work in that state.
     public var isDiskFull: Bool { self.cause == .diskFull }
 
     /// Whether a write was refused because the home of its bucket is another region.
@@ -100,13 +100,14 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// One stable word for the failure, the `error` of `gyre --json`: `denied`, `diskFull`, or else that of `code`.
+    /// A stable name for the failure: `denied`, `diskFull`, or the raw value of `code`. `gyre --json` prints it as
+    /// `error`.
     public var name: String { self.isDenied ? "denied" : self.isDiskFull ? "diskFull" : self.code.rawValue }
 
     /// The name, a colon, the message, and the hint in parentheses.
     public var description: String { self.text(self.hint) }
 
-    /// As `description`, for whoever types `gyre` commands.
+    /// Like `description`, but for users of the `gyre` command.
     package var commandText: String { self.text(self.commandHint) }
 
     private func text(_ hint: String) -> String {
@@ -119,7 +120,7 @@ extension GyreError: LocalizedError {
     public var errorDescription: String? { self.description }
 }
 
-/// What a client says without asking a node.
+/// Errors that originate in the client.
 extension GyreError {
     static let closed = GyreError(.closed, "this client was closed", try: "create a new GyreClient")
 

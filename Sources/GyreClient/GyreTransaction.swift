@@ -7,19 +7,22 @@ import NIOConcurrencyHelpers
 import NIOCore
 
 extension GyreClient {
-    /// Reads keys of any buckets, and writes all or nothing, as if no other transaction ran meanwhile.
+    /// Runs a transaction that reads keys of any buckets and writes atomically, isolated from other transactions.
     ///
-    /// `body` takes no locks. If a key that it has read has changed by its end, it runs again, so it should have no other effects. It may see
-    /// values that do not fit together, but what it returns or throws then is discarded. When it throws, nothing is written.
+    /// `body` takes no locks. If a key that it has read changes before the commit, `body` runs again, so it should have
+    /// no side effects. It may see inconsistent values, but the result or error of such an attempt is discarded. If
+    /// `body` throws, nothing is written.
     ///
     /// A commit whose outcome is unknown is never retried. While fallback nodes replace a majority of a key's owners,
     /// and during some upgrades, a transaction cannot be atomic. It then fails with `badRequest` and has no effect.
+    ///
     /// - Parameters:
     ///   - attempts: how often `body` runs at most.
-    ///   - timeout: that of each read and of the commit; nil for the client's default.
-    ///   - body: reads, decides and writes.
+    ///   - timeout: the time limit for each read and for the commit; nil for the client's default.
+    ///   - body: performs the reads and writes of the transaction.
     /// - Returns: what `body` returned in the attempt that was committed.
-    /// - Throws: what `body` throws, or `GyreError`: `exists` after a conflict in every attempt. Look at `mayHaveHappened` before doing it again.
+    /// - Throws: what `body` throws, or a `GyreError`. Its code is `exists` if every attempt had a conflict. Check
+    ///   `mayHaveHappened` before you retry.
     public nonisolated(nonsending) func transaction<Value>(
         attempts: Int = 32, timeout: Duration? = nil,
         _ body: nonisolated(nonsending) (GyreTransaction) async throws -> Value
@@ -44,7 +47,8 @@ extension GyreClient {
             try: "read fewer keys, or pass a higher value for attempts:")
     }
 
-    /// Waits for a random time up to 4 ms, doubling to 256 ms, so that transactions in conflict do not come back together.
+    /// Sleeps for a random time, so that conflicting transactions do not retry together. The upper bound doubles from 4
+    /// ms to 256 ms.
     static func backOff(after conflicts: Int) async throws(GyreError) {
         let most: Int = 2_000 << min(conflicts, 7)
         do { try await Task.sleep(for: .microseconds(Int.random(in: 0...most))) } catch {
@@ -52,7 +56,8 @@ extension GyreClient {
         }
     }
 
-    /// Has a node validate the reads and do the writes. Returns false after a conflict, which has no effect.
+    /// Asks a node to validate the reads and apply the writes. Returns false after a conflict, in which case nothing
+    /// was written.
     func commit(_ commit: ClientCommit, timeout: Duration?) async throws(GyreError) -> Bool {
         do throws(GyreError) {
             let response = try await self.call(.admin(.transact(commit)), timeout: timeout)
@@ -65,7 +70,7 @@ extension GyreClient {
     }
 }
 
-/// One attempt of `GyreClient.transaction`. Its writes stay in the client until the commit. Safe from any thread.
+/// One attempt of `GyreClient.transaction`. Its writes are buffered in the client until the commit. It is thread-safe.
 public final class GyreTransaction: Sendable {
     private struct Key: Sendable {
         var found: GetResult?
@@ -85,7 +90,8 @@ public final class GyreTransaction: Sendable {
         self.timeout = timeout
     }
 
-    /// The value of a key, with the writes of this transaction; nil when there is none. Siblings are treated as by `GyreClient.get`.
+    /// Returns the value of a key, or nil if it has none. The result reflects earlier writes of this transaction.
+    /// Siblings are handled as in `GyreClient.get`.
     public func get<Value: Decodable>(
         bucket: String, key: String, as type: Value.Type, decoder: (any ValueDecoder)? = nil,
         merge: ((Value, Value) -> Value)? = nil
@@ -99,7 +105,8 @@ public final class GyreTransaction: Sendable {
         return value
     }
 
-    /// Stores `value` at the commit in place of all siblings, encoded as by `GyreClient.put`.
+    /// Replaces all siblings of the key with `value` when the transaction commits. The value is encoded as in
+    /// `GyreClient.put`.
     public func put<Value: Encodable>(
         bucket: String, key: String, value: Value, contentType: String = "", metadata: [UserMetadata] = [],
         timeToLive: Duration? = nil, encoder: (any ValueEncoder)? = nil
@@ -128,7 +135,8 @@ public final class GyreTransaction: Sendable {
             name, GetOptions(reads: .quorum, timeout: self.timeout))
         let read = try ClientCommit.Read(name, in: response)
         return try self.update(name) { key in
-            // Concurrent gets of one key all show the read that is validated.
+            // Concurrent gets of one key must all return the first read, because that is the one that the commit
+            // validates.
             guard key.read == nil else { return }
             key.found = found
             key.read = read
@@ -156,7 +164,7 @@ public final class GyreTransaction: Sendable {
         return try result.get()
     }
 
-    /// Ends the attempt; false after a conflict.
+    /// Ends the attempt. Returns false after a conflict.
     fileprivate func commit(withWrites: Bool) async throws(GyreError) -> Bool {
         let all: [ObjectName: Key]? = self.keys.withLockedValue { $0.take() }
         let keys: [Key] = (all ?? [:]).sorted { $0.key < $1.key }.map { $0.value }

@@ -3,30 +3,30 @@ package import GyreCausality
 package import GyreMessages
 public import NIOCore
 
-/// The present state of a key that has changed. Pure value; safe from any thread.
+/// The current state of a key that has changed.
 public struct KeyChange: Sendable {
     package let name: ObjectName
     /// Whether the feed reports only keys. `state` is then empty, and `collection` is nil.
     public let isKeyOnly: Bool
-    /// What a get has shown, both encoded and decoded. They share their storage.
+    /// The record that the get returned. `shown` is its decoded form, and shares its storage.
     package private(set) var record = ByteBuffer()
     package private(set) var shown = Siblings()
-    /// The time by which the expiries are judged, in milliseconds since 1970.
+    /// The time used to check for expiry, in milliseconds since 1970.
     package private(set) var readAt: UInt64 = 0
-    /// Whether it is a list or another collection of more than 32 MiB, which comes without its elements.
+    /// Whether the value is a list or another collection of more than 32 MiB. Its elements are not included.
     public private(set) var isLongList = false
-    /// Whether it has no value.
+    /// Whether the key has no value.
     public private(set) var isDeleted = false
     /// The decoder of the client that follows the feed.
     var decoder: (any ValueDecoder)?
 
-    /// Its bucket.
+    /// The bucket of the key.
     public var bucket: String { String(buffer: self.name.bucket) }
     /// The key, which need not be text.
     public var key: ByteBuffer { self.name.key }
-    /// What `GyreClient.get` returns for it.
+    /// The state of the key, as `GyreClient.get` would return it.
     public var state: GetResult { GetResult(shown: self.shown, of: self.name, decoder: self.decoder) }
-    /// Its members, if it is a collection.
+    /// The members of the value; nil if it is not a collection.
     public var collection: StoredCollection? {
         self.isKeyOnly ? nil : StoredCollection(shown: self.shown, at: self.readAt)
     }

@@ -1,12 +1,13 @@
 #if ServiceLifecycle
     public import ServiceLifecycle
 
-    /// With the trait `ServiceLifecycle` a `ServiceGroup` takes a client as it is.
+    /// With the `ServiceLifecycle` trait, a client can be added directly to a `ServiceGroup`.
     extension GyreClient: Service {}
 #endif
 
 extension GyreClient {
-    /// Keeps the client open until the task is cancelled, its `ServiceGroup` shuts down, or somebody calls `close()`; closes it then.
+    /// Waits until the task is cancelled, its `ServiceGroup` shuts down, or `close()` is called. Then closes the
+    /// client.
     public func run() async {
         #if ServiceLifecycle
             await withGracefulShutdownHandler {

@@ -2,29 +2,32 @@ import GyreBase
 import GyreMessages
 public import NIOCore
 
-/// A part of a listing.
+/// One page of a listing.
 public struct NamePage: Hashable, Sendable {
-    /// Keys in the order of their tokens, or names of buckets in the order of their bytes.
+    /// The keys, sorted by token, or the bucket names, sorted bytewise.
     public let names: [ByteBuffer]
-    /// Where to go on, opaque and without an end of life; nil when everything was shown.
+    /// The opaque cursor for the next page; nil after the last page. Cursors do not expire.
     public let cursor: String?
 }
 
 extension GyreClient {
-    /// How many times as long as another request a page may take, if nothing is said: it looks at up to 65,536 objects of every owner.
+    /// The default timeout of a page as a multiple of the usual timeout. A page scans up to 65,536 objects on each
+    /// owner.
     static let timeoutFactor = 10
 
-    /// A part of the keys of `bucket`, tombstones and expired values left out.
+    /// Returns one page of the keys of `bucket`, excluding deleted and expired keys.
     ///
-    /// Whoever goes on from `cursor` until there is none sees every key at least once that was there all the while; keys that came
-    /// or went meanwhile may be among them or not. A page may hold fewer keys than `limit`, none even, although more follow.
+    /// If you follow `cursor` until it is nil, every key that existed throughout the listing is returned at least once.
+    /// Keys that were created or deleted during the listing may or may not be returned. A page may have fewer than
+    /// `limit` keys, or none, even if more pages follow.
+    ///
     /// - Parameters:
     ///   - bucket: the bucket to list.
-    ///   - prefix: what the keys begin with.
+    ///   - prefix: only keys with this prefix are returned.
     ///   - cursor: the cursor of the previous page; nil for the first page.
-    ///   - limit: 1 to 10,000.
-    ///   - timeout: for this page; ten times `ClientOptions.timeout` unless given.
-    /// - Throws: `GyreError`; `unavailable` when fewer than R owners of a part of the ring can be reached.
+    ///   - limit: the maximum number of keys in the page, from 1 to 10,000.
+    ///   - timeout: the time limit for this page. The default is ten times `ClientOptions.timeout`.
+    /// - Throws: `GyreError`. Its code is `unavailable` if fewer than R owners of some partition are reachable.
     public func keys(
         bucket: String, prefix: ByteBuffer = ByteBuffer(), cursor: String? = nil, limit: Int = 1_000,
         timeout: Duration? = nil
@@ -32,8 +35,9 @@ extension GyreClient {
         try await self.list(ByteBuffer(string: bucket), prefix, cursor, limit, timeout)
     }
 
-    /// A part of the names of buckets that have keys. A name may come again on a later page.
-    /// - Throws: `GyreError`; as `keys`.
+    /// Returns one page of the names of buckets that contain keys. A name may appear again on a later page.
+    ///
+    /// - Throws: the same errors as `keys`.
     public func bucketNames(
         cursor: String? = nil, limit: Int = 1_000, timeout: Duration? = nil
     ) async throws(GyreError) -> NamePage {

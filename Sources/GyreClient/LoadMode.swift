@@ -15,7 +15,7 @@ package enum LoadMode: Sendable {
     /// Only the value that was read may be replaced. The write fails with `exists` if the key has changed.
     case update
 
-    /// How often a key is compared and written before `exists` counts as its failure.
+    /// The maximum number of attempts to compare and write a key before `exists` is reported as a failure.
     package static let attemptsMax = 4
 
     /// - Parameters:
@@ -32,7 +32,7 @@ package enum LoadMode: Sendable {
         }
     }
 
-    /// Adapts a put that has the context of the read.
+    /// Applies this mode to a put that carries the context of the read.
     package func apply(to put: inout PutRequest) {
         switch self {
         case .merge: break
@@ -55,7 +55,8 @@ package enum LoadMode: Sendable {
     }
 }
 
-/// Tells an import or a restore which keys are strict, without a request for each key. Safe from any thread.
+/// Caches which buckets are strict, so that an import or a restore does not need a request for each key. It is
+/// thread-safe.
 package final class StrictKeys: Sendable {
     private struct Answers {
         /// A load can take hours, and a bucket can stop being strict in that time.

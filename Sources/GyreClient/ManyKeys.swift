@@ -1,11 +1,12 @@
 import NIOCore
 
-/// Many keys of one bucket at once. Each key has a result of its own, and a timeout that begins when its turn comes.
+/// Operations on many keys of one bucket. Each key has its own result, and its own timeout that starts when its request
+/// leaves the queue.
 ///
-/// Two keys that differ only in their Unicode normalization are one entry of a dictionary. If a call has both, that entry is an error, and neither
-/// key is touched.
+/// Two keys that differ only in their Unicode normalization are one entry of a dictionary. If a call has both, that
+/// entry is an error, and neither key is touched.
 extension GyreClient {
-    /// The most keys that are under way at once for one call.
+    /// The maximum number of keys in flight for one call.
     private static let keysAtOnce = 256
 
     /// Reads all of `keys`.
@@ -17,7 +18,8 @@ extension GyreClient {
         }
     }
 
-    /// The one value of each of `keys`, nil where there is none; `merge` and errors are as for one key.
+    /// Returns the decoded value of each key, or nil for a key that does not exist. `merge` and errors work as in the
+    /// single-key `get`.
     public func get<Value: Decodable>(
         bucket: String, keys: some Sequence<String>, as type: Value.Type, options: GetOptions = GetOptions(),
         decoder: (any ValueDecoder)? = nil, merge: ((Value, Value) -> Value)? = nil
@@ -27,7 +29,7 @@ extension GyreClient {
         }
     }
 
-    /// Stores each value under its key, as `put` does with one.
+    /// Stores each value under its key, in the same way as the single-key `put`.
     @discardableResult
     public func put<Value: Encodable>(
         bucket: String, values: [String: Value], options: PutOptions = PutOptions(), encoder: (any ValueEncoder)? = nil
@@ -51,7 +53,7 @@ extension GyreClient {
         }
     }
 
-    /// Does `work` for every key once, some at a time.
+    /// Calls `work` once for each distinct key, with up to `keysAtOnce` calls in flight.
     private func each<Input: Sendable, Output: Sendable>(
         _ inputs: [(String, Input)], _ work: @escaping @Sendable (String, Input) async throws(GyreError) -> Output
     ) async -> [String: Result<Output, GyreError>] {

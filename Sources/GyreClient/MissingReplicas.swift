@@ -3,7 +3,7 @@ import GyreMembership
 package import GyreMessages
 import GyreRing
 
-/// The replicas that a cluster lacks because nodes are down or were removed. Pure value.
+/// The replicas that a cluster lacks because nodes are down or were removed.
 package struct MissingReplicas: Sendable {
     /// The number of partitions with fewer than N complete replicas on running nodes; nil if it is unknown.
     package let partitions: Int?

@@ -1,21 +1,21 @@
 import NIOCore
 
-/// The keys of a bucket or the names of buckets, one after another; the next page is asked for when the last one is used up.
+/// A sequence of the keys of a bucket, or of bucket names. It fetches the next page when the current one is exhausted.
 public struct NameSequence: AsyncSequence, Sendable {
-    /// What a listing fails with.
+    /// The type of error that a listing throws.
     public typealias Failure = GyreError
 
-    /// Gives a page from a cursor on.
+    /// Fetches the page that starts at a cursor.
     typealias Pages = @Sendable (_ cursor: String?) async throws(GyreError) -> NamePage
 
     let pages: Pages
-    /// Whether a name that came on an earlier page is left out.
+    /// Whether to skip names that appeared on an earlier page.
     let isDistinct: Bool
 
-    /// Starts from the beginning.
+    /// Creates an iterator that starts at the first page.
     public func makeAsyncIterator() -> Iterator { Iterator(pages: self.pages, isDistinct: self.isDistinct) }
 
-    /// Goes through the names once.
+    /// Iterates over the names of a listing.
     public struct Iterator: AsyncIteratorProtocol {
         /// See `NameSequence.Failure`.
         public typealias Failure = GyreError
@@ -25,7 +25,8 @@ public struct NameSequence: AsyncSequence, Sendable {
         private var page: [ByteBuffer] = []
         private var cursor: String?
         private var isLast = false
-        /// Bytes, because two names that differ only in their Unicode normalization are equal as strings.
+        /// The names are stored as bytes, because names that differ only in their Unicode normalization are equal as
+        /// strings.
         private var seen: Set<[UInt8]> = []
 
         init(pages: @escaping Pages, isDistinct: Bool) {
@@ -33,8 +34,9 @@ public struct NameSequence: AsyncSequence, Sendable {
             self.isDistinct = isDistinct
         }
 
-        /// The next name; nil after the last.
-        /// - Throws: `GyreError`; what came before is still true, and a new listing starts from the beginning.
+        /// Returns the next name, or nil after the last one.
+        ///
+        /// - Throws: `GyreError`. The names returned so far remain valid. A new listing starts from the beginning.
         public mutating func next() async throws(GyreError) -> String? {
             while true {
                 while let bytes = self.page.popLast() {
@@ -56,15 +58,16 @@ public struct NameSequence: AsyncSequence, Sendable {
 }
 
 extension GyreClient {
-    /// All keys of `bucket`, page by page, tombstones and expired values left out.
+    /// Returns all keys of `bucket`, excluding deleted and expired keys. They are fetched one page at a time.
     ///
-    /// Every key comes that was there all the while; keys that came or went meanwhile may come or not, and a key may come twice when
-    /// the members of the cluster change.
+    /// Every key that exists throughout the listing is returned. Keys that are created or deleted during the listing
+    /// may or may not be returned. A key may appear twice if the members of the cluster change.
+    ///
     /// - Parameters:
     ///   - bucket: the bucket to list.
-    ///   - prefix: what the keys begin with.
-    ///   - pageSize: keys that are asked for at once, 1 to 10,000.
-    ///   - timeout: for each page; ten times `ClientOptions.timeout` unless given.
+    ///   - prefix: only keys with this prefix are returned.
+    ///   - pageSize: the number of keys to request at once, from 1 to 10,000.
+    ///   - timeout: the time limit for each page. The default is ten times `ClientOptions.timeout`.
     public func allKeys(
         bucket: String, prefix: String = "", pageSize: Int = 1_000, timeout: Duration? = nil
     ) -> NameSequence {
@@ -75,10 +78,11 @@ extension GyreClient {
         return NameSequence(pages: pages, isDistinct: false)
     }
 
-    /// The names of all buckets that have keys, each once.
+    /// Returns the names of all buckets that contain keys, without duplicates.
+    ///
     /// - Parameters:
-    ///   - pageSize: names that are asked for at once, 1 to 10,000.
-    ///   - timeout: for each page; ten times `ClientOptions.timeout` unless given.
+    ///   - pageSize: the number of names to request at once, from 1 to 10,000.
+    ///   - timeout: the time limit for each page. The default is ten times `ClientOptions.timeout`.
     public func allBucketNames(pageSize: Int = 1_000, timeout: Duration? = nil) -> NameSequence {
         let pages: NameSequence.Pages = { cursor throws(GyreError) in
             try await self.bucketNames(cursor: cursor, limit: pageSize, timeout: timeout)

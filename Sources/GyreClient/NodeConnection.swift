@@ -7,23 +7,23 @@ package import GyreWire
 package import NIOCore
 import NIOPosix
 
-/// Why a call on a connection brought no answer.
+/// Why a call on a connection did not receive a response.
 package enum CallFailure: Error, Equatable, Sendable {
-    /// The request never left: it cannot have had an effect. The reason is for people.
+    /// The request was not sent, so it had no effect. The reason is human-readable.
     case notSent(reason: String)
     /// The connection ended between request and answer.
     case lost(reason: String)
-    /// The deadline passed; the request may have left.
+    /// The deadline passed. The request may have been sent.
     case timeout
     /// Too many requests wait already; nothing was sent.
     case overloaded
     /// The deadline passed before the connection had room; nothing was sent.
     case noTurn
-    /// The node did not accept who asks; nothing was sent.
+    /// The node rejected the credentials. The request was not sent.
     case loginRefused(reason: String)
-    /// The request does not fit the protocol, and no node will ever take it; nothing was sent.
+    /// The request cannot be encoded, so it cannot be sent to any node.
     case unencodable(WireError)
-    /// The node runs a version that does not know the request; nothing was sent. The reason is for people.
+    /// The node runs a version that does not support the request, so it was not sent. The reason is human-readable.
     case unsupported(reason: String)
 
     /// A phrase for the log.
@@ -39,28 +39,28 @@ package enum CallFailure: Error, Equatable, Sendable {
 
 /// One connection to one node, with many calls in flight.
 ///
-/// Opens when created, completes every call exactly once, and is thrown away when it ends. Confined to `loop`: every
-/// method is called there, and every completion runs there, never inside `send`. The calls of one turn of the loop leave
-/// in one write, and one timer watches all deadlines.
+/// The connection opens when it is created, completes every call exactly once, and is never reopened. It is confined to
+/// `loop`: all methods and completions run there, but a completion never runs inside `send`. The calls of one turn of
+/// the loop are sent in one write, and one timer enforces all deadlines.
 package final class NodeConnection {
     /// Receives the outcome of one call, on the loop.
     package typealias Completion = (Result<ClientResponse, CallFailure>) -> Void
 
-    /// Says why nothing may be sent to the node that sent a welcome, in words that follow its address; nil accepts the node.
+    /// Checks a node's `Welcome`. Returns nil to accept the node, or else a reason that is printed after its address.
     package typealias Admission = (Welcome) -> String?
 
-    /// The most calls in flight.
+    /// The maximum number of calls in flight.
     package static let callsMax = 1_024
-    /// The most bytes that wait to be written.
+    /// The maximum number of bytes waiting to be written.
     package static let waitingBytesMax = 64 << 20
-    /// The most operations in flight: enough to keep a node busy, and so few that each is answered long before its time is over.
-    /// Questions about the node itself may be more, since how it does must show while everything else waits.
+    /// The maximum number of operations in flight. It is enough to keep a node busy, and low enough that each operation
+    /// is answered well before its deadline. Status requests may exceed it, so that a busy node can still be monitored.
     package static let operationsMax = 256
     private static let answerMarginMax: Int64 = 50_000_000
     private static let reusedBufferBytesMax = 1 << 20
 
     private enum State { case opening, loggingIn, open, closed }
-    /// The tag of the login, which no call has.
+    /// The tag of the login request. No call uses this tag.
     private static let loginTag = UInt64.max - 1
 
     private struct Call {
@@ -80,27 +80,28 @@ package final class NodeConnection {
     private var state = State.opening
     /// The protocol version that the handshake agreed on.
     private var format = FormatVersion.first
-    /// Commits that wait for the handshake: a node that does not know them would end the connection.
+    /// Calls that wait for the handshake to reveal the node's version. An older node would close the connection on
+    /// them.
     private var buffered: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
     private var channel: (any Channel)?
     private var outlet: (any Outlet)?
     private var decoder = FrameDecoder()
     private var out = ByteBuffer()
     private var flushIsScheduled = false
-    /// The lower half of a tag is the call's place in here.
+    /// The calls in flight. The lower 32 bits of a tag are the call's index in this array.
     private var calls: [Call] = []
     private var freePlaces: [Int] = []
     private var generation: UInt64 = 0
     private var sweep: Scheduled<Void>?
     private var sweepAt = NIODeadline.distantFuture
 
-    /// When the node last said anything.
+    /// When bytes were last received from the node.
     package private(set) var lastReceived = NIODeadline.distantPast
-    /// Whether it ended because one side did not accept the other.
+    /// Whether the connection ended because one side rejected the other.
     private(set) var wasRefused = false
     /// Calls that wait for an answer.
     package var callsInFlight: Int { self.calls.count - self.freePlaces.count + self.buffered.count }
-    /// Whether an operation may be sent now; else it waits in the `NodeLine`.
+    /// Whether an operation may be sent now. Otherwise it waits in the `NodeLine`.
     var hasRoom: Bool {
         self.callsInFlight < Self.operationsMax && self.out.readableBytes < Self.waitingBytesMax
     }
@@ -118,7 +119,8 @@ package final class NodeConnection {
         self.admission = admission
         self.isAddressUnconfirmed = options.isAddressUnconfirmed
         self.address = address
-        // Whoever may open a node's socket is known by that, and nobody reads along.
+        // A Unix socket needs neither a login nor TLS: permission to open it authenticates the client, and it is
+        // private.
         let encryption = address.socketPath == nil ? encryption : nil
         self.encryption = encryption
         self.login = address.socketPath == nil ? options.login : nil
@@ -147,7 +149,8 @@ package final class NodeConnection {
             }
         connecting.assumeIsolated()
             .whenFailure { error in self.end("cannot connect to \(address.place): \(ErrorText.text(of: error))") }
-        // Not weak, nor below: one weak reference makes each count of the others slow for good.
+        // Capture `self` strongly here and below. One weak reference would permanently slow down its reference
+        // counting.
         loop.assumeIsolated().scheduleTask(in: timeout) {
             if self.state == .opening { self.end(self.handshakeTimeoutReason) }
             guard self.state == .loggingIn else { return }
@@ -165,7 +168,7 @@ package final class NodeConnection {
         return "\(self.address.place) did not complete the handshake in time"
     }
 
-    /// Sends `request`; before the handshake is done it waits. `deadline` is also the latest moment of completion.
+    /// Sends `request` once the handshake is complete. `completion` runs no later than `deadline`.
     package func send(_ request: ClientRequest, deadline: NIODeadline, completion: @escaping Completion) {
         self.loop.assertInEventLoop()
         guard self.state != .closed else {
@@ -192,7 +195,7 @@ package final class NodeConnection {
         self.generation = (self.generation + 1) & 0xFFFF_FFFF
         let tag = self.generation << 32 | UInt64(place)
         do {
-            // The node gets a little less, so that its own account of a missed deadline arrives before ours passes.
+            // Give the node a slightly shorter timeout, so that its timeout error arrives before the client's deadline.
             let milliseconds = UInt32(clamping: max(1, (left - min(left / 10, Self.answerMarginMax)) / 1_000_000))
             try FrameEncoder.encode(
                 request.downgraded(to: self.format), tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
@@ -232,7 +235,8 @@ package final class NodeConnection {
         self.flushIsScheduled = false
         guard self.state == .open, self.out.readableBytes > 0, let channel = self.channel else { return }
         guard self.out.leave(through: self.outlet) || channel.isWritable else { return }
-        // Taken out first: a channel that finds room while it writes asks for more, and would get the same bytes again.
+        // Swap the buffer out first. A write can trigger another flush, which would otherwise send the same bytes
+        // again.
         var rest = ByteBuffer()
         swap(&rest, &self.out)
         if rest.readableBytes > 0 { channel.writeAndFlush(rest, promise: nil) }
@@ -270,7 +274,7 @@ package final class NodeConnection {
         for completion in expired { completion(.failure(.timeout)) }
     }
 
-    // MARK: - What the channel says
+    // MARK: - Channel events
 
     fileprivate func onActive(_ channel: any Channel, hello: Hello, outlet: (any Outlet)?) {
         guard self.state == .opening else { return channel.close(promise: nil) }
@@ -326,18 +330,19 @@ package final class NodeConnection {
                 return self.end(
                     "\(self.address.place) uses protocol version \(version), which this client does not support")
             }
-            // This is not `wasRefused`: a node of another cluster does not show that the member at this address runs.
+            // Do not set `wasRefused`. An answer from another cluster does not prove that the expected member is
+            // running.
             if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
             self.decoder.completeHandshake()
             self.format = FormatVersion(rawValue: version)
             self.onWelcome()
         case .response(Self.loginTag, let response): self.onLogin(response)
         case .response(WireLimits.goodbyeTag, .failed(.notMember)):
-            // Nothing that it has not answered was taken.
+            // The node is shutting down, and has not executed any request that it has not answered.
             self.end(.notSent(reason: "\(self.address.place) is shutting down"))
         case .response(let tag, let response):
             let place = Int(tag & 0xFFFF_FFFF)
-            // An answer to a call that timed out finds its place empty, or taken by a later call with another tag.
+            // If the call has timed out, its slot is empty or belongs to a later call with another tag.
             guard place < self.calls.count, self.calls[place].tag == tag else { return }
             guard let completion = self.calls[place].completion else { return }
             self.calls[place].completion = nil
@@ -348,7 +353,7 @@ package final class NodeConnection {
         }
     }
 
-    /// Says who asks before anything else, to a node that knows users.
+    /// Logs in before any call is sent, if the client has credentials and the node supports authentication.
     private func onWelcome() {
         guard let login = self.login, self.format >= .access else { return self.open() }
         var buffer = ByteBuffer()
@@ -403,7 +408,7 @@ package final class NodeConnection {
     }
 }
 
-/// Passes what the channel says to the connection. Confined to the connection's loop.
+/// Forwards channel events to the connection. Confined to the connection's loop.
 private final class Receiver: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

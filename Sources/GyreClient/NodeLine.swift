@@ -5,18 +5,18 @@ import HeapModule
 import Logging
 import NIOCore
 
-/// The connections to one address, opened when needed, what waits for room on them, and how well that address does.
+/// The connections to one address, the queue of calls that wait for them, and the health of that address.
 ///
-/// Confined to one event loop.
+/// Connections are opened on demand. A line is confined to one event loop.
 final class NodeLine {
-    /// Receives a connection with room, or why there will be none. Runs on the loop, never inside `wait`.
+    /// Receives a connection with free capacity, or a failure. Runs on the loop, never inside `wait`.
     typealias Turn = (Result<NodeConnection, CallFailure>) -> Void
 
     private static let retryDelayLeast = TimeAmount.milliseconds(250)
     private static let doublingsMax = 3
 
-    /// Whoever has the least time left goes first. Of equal timeouts that is whoever came first, and a put that has read the context
-    /// of its key goes before one that has not begun.
+    /// A queued call. The earliest deadline is served first, so calls with equal timeouts are served in order of
+    /// arrival. A put that has already read its context therefore precedes a put that has not started.
     private struct Waiting: Comparable {
         let deadline: NIODeadline
         let number: UInt64
@@ -31,9 +31,9 @@ final class NodeLine {
     let address: PeerAddress
     /// Nil once the client has ended the line, because the calls that fail then say nothing about the node.
     var logger: Logger?
-    /// The members believe that it does not answer.
+    /// Whether the cluster's membership marks the node as dead.
     var isBelievedDead = false
-    /// A probe is on its way.
+    /// Whether a probe is in flight.
     var isProbing = false
     /// When a node that failed may be probed.
     private(set) var retryAt = NIODeadline.distantPast
@@ -62,10 +62,10 @@ final class NodeLine {
         self.connections = Array(repeating: nil, count: max(1, options.connectionsPerNode))
     }
 
-    /// Whether the last thing heard of the node was good.
+    /// Whether the most recent contact with the node succeeded.
     var isHealthy: Bool { self.failures == 0 }
 
-    /// The next of the connections, opened if it is not.
+    /// Returns the next connection in round-robin order, and opens it if necessary.
     func connection() -> NodeConnection {
         self.turn = (self.turn + 1) % self.connections.count
         if let connection = self.connections[self.turn], !connection.isClosed { return connection }
@@ -76,14 +76,15 @@ final class NodeLine {
         return connection
     }
 
-    /// The node answered.
+    /// Records that the node answered.
     func noteSuccess() {
         if !self.isHealthy { self.logger?.info("node is available again", metadata: ["node": "\(self.address)"]) }
         self.failures = 0
         self.isBelievedDead = false
     }
 
-    /// The node could not be reached or did not answer: it is avoided, and probed after 250 ms, doubling up to 2 s.
+    /// Records that the node did not answer. It is then avoided, and probed after a delay that doubles from 250 ms to 2
+    /// s.
     func noteFailure(at now: NIODeadline, reason: String) {
         if self.isHealthy {
             self.logger?.warning("node is unavailable", metadata: ["node": "\(self.address)", "reason": "\(reason)"])
@@ -93,14 +94,14 @@ final class NodeLine {
         self.retryAt = now + Self.retryDelayLeast * (1 << doublings)
     }
 
-    /// Ends all connections; the next call, or what waits, opens new ones.
+    /// Closes all connections. New or queued calls open new ones.
     func close() {
         for connection in self.connections { connection?.close() }
         for index in self.connections.indices { self.connections[index] = nil }
     }
 
-    /// Ends the connections after a failed probe. A login can take longer than a probe, and has a timeout of its own.
-    /// The same applies to the transfer of a large record.
+    /// Closes the connections after a failed probe, except those that are logging in or transferring a large record.
+    /// Both can take longer than a probe, and have their own timeouts.
     func closeUnlessLoggingIn() {
         for connection in self.connections where connection?.isLoggingIn == false && connection?.hasLongCall == false {
             connection?.close()
@@ -109,10 +110,11 @@ final class NodeLine {
 
     // MARK: - Waiting for room
 
-    /// A connection that has room; nil when there is none, or when others wait for it.
+    /// Returns a connection with free capacity, or nil if there is none or other calls are already queued.
     func connectionWithRoom() -> NodeConnection? { self.waiting.isEmpty ? self.anyWithRoom() : nil }
 
-    /// Waits until a connection has room, at most until `deadline`. Whoever sends then calls `serveWaiting` after the answer.
+    /// Queues a call until a connection has capacity or `deadline` passes. The caller must call `serveWaiting` after
+    /// the response.
     func wait(until deadline: NIODeadline, _ turn: @escaping Turn) {
         guard self.waiting.count < self.options.waitingMax else {
             return self.loop.assumeIsolated().execute { turn(.failure(.overloaded)) }
@@ -122,14 +124,14 @@ final class NodeLine {
         if deadline < self.expiryAt { self.scheduleExpiry(at: deadline) }
     }
 
-    /// Room may have come free.
+    /// Passes connections to queued calls while there is free capacity.
     func serveWaiting() {
         while !self.waiting.isEmpty, let connection = self.anyWithRoom() {
             self.waiting.popMin()?.turn(.success(connection))
         }
     }
 
-    /// What waits for the node goes elsewhere.
+    /// Fails all queued calls with `notSent`, so that they can be retried at other nodes.
     func dismissWaiting(_ reason: String) {
         guard !self.waiting.isEmpty else { return }
         let dismissed = self.waiting.unordered

@@ -1,15 +1,16 @@
 import GyreMembership
 
-/// The socket in a node's data directory, in the place of an address: a path has a slash, and no host has.
+/// Lets an address stand for the Unix socket in a node's data directory. A path contains a slash, and a host name never
+/// does.
 extension PeerAddress {
-    /// Nil for text that is no path.
+    /// Returns nil if `text` is not a path.
     init?(socket text: String) {
         guard text.utf8.contains(UInt8(ascii: "/")) else { return nil }
         self.init(host: text, port: 0)
     }
 
-    /// The path, if it is one.
+    /// The path of the Unix socket; nil for a network address.
     var socketPath: String? { self.host.utf8.contains(UInt8(ascii: "/")) ? self.host : nil }
-    /// What people call it.
+    /// The path or address, for use in messages.
     var place: String { self.socketPath ?? self.description }
 }

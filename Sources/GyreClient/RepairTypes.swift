@@ -1,35 +1,35 @@
 package import GyreBase
 
-/// What a repair covers; as it is made, everything. Pure value.
+/// The scope of a repair. By default, it covers all data.
 public struct RepairOptions: Hashable, Sendable {
-    /// Only this partition.
+    /// Limits the repair to this partition.
     public var partition: Int?
-    /// Only keys of this bucket are repaired; 1 to 255 UTF-8 bytes.
+    /// Limits the repair to the keys of this bucket. The name must have 1 to 255 UTF-8 bytes.
     public var bucket: String?
-    /// Only comparisons that the node with this name, or this NodeID, takes part in.
+    /// Limits the repair to comparisons that involve the node with this name or ID.
     public var node: String?
-    /// Compare and count, but change nothing.
+    /// Whether to only compare and count, without changing anything.
     public var isDry = false
 
-    /// Everything.
+    /// Creates options that cover all data.
     public init() {}
 }
 
-/// Which repair: the node that coordinates it, and its number there. Pure value.
+/// Identifies a repair by its coordinator and a number.
 public struct RepairID: Hashable, Sendable, CustomStringConvertible {
-    /// The node that it was started on; only this one can tell how far it has come.
+    /// The node that coordinates the repair. Only this node can report its progress.
     package let node: NodeID
-    /// Its number, drawn at random.
+    /// A random number that identifies the repair on its coordinator.
     package let number: UInt64
 
-    /// Joins the two.
     package init(node: NodeID, number: UInt64) {
         self.node = node
         self.number = number
     }
 
-    /// Reads what `text` wrote.
-    /// - Throws: `badRequest` for anything else.
+    /// Parses the `text` of a repair ID.
+    ///
+    /// - Throws: `badRequest` if `text` is not a valid repair ID.
     public init(text: String) throws(GyreError) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, parts.allSatisfy({ $0.utf8.count == 16 && $0.utf8.allSatisfy(Self.isDigit) }),
@@ -43,7 +43,7 @@ public struct RepairID: Hashable, Sendable, CustomStringConvertible {
         self.init(node: node, number: number)
     }
 
-    /// Sixteen hexadecimal digits of the node, a dash, sixteen of the number.
+    /// The node ID and the number, each as sixteen hexadecimal digits, separated by a dash.
     public var text: String { "\(self.node)-\(hexadecimal(self.number))" }
 
     /// The same as `text`.
@@ -54,17 +54,17 @@ public struct RepairID: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// How far a repair has come, all nodes together. Pure value.
+/// The progress of a repair, summed over all nodes.
 ///
-/// A comparison is one of one partition between two of its owners: with N = 3 there are up to three of each partition.
+/// A comparison covers one partition on two of its owners. With N = 3, each partition needs up to three comparisons.
 public struct RepairProgress: Hashable, Sendable {
-    /// Which repair.
+    /// The ID of the repair.
     public let id: RepairID
-    /// Whether nothing of it goes on any more: it is done, was cancelled, or could not go on.
+    /// Whether the repair has ended, because it finished, was cancelled, or could not continue.
     public let isOver: Bool
-    /// Comparisons to be done.
+    /// The total number of planned comparisons.
     public let planned: UInt64
-    /// Comparisons done.
+    /// The number of completed comparisons.
     public let compared: UInt64
     /// Comparisons in which nothing differed.
     public let inSync: UInt64
@@ -72,18 +72,19 @@ public struct RepairProgress: Hashable, Sendable {
     public let failed: UInt64
     /// Keys that differed.
     public let keysDiffering: UInt64
-    /// Keys made equal.
+    /// The number of keys that were repaired.
     public let keysRepaired: UInt64
-    /// Bytes sent for it, both directions.
+    /// The number of bytes that the repair has sent in both directions.
     public let bytesSent: UInt64
-    /// A sum over the roots of all hash trees when it began; it is equal to `rootsAfter` when nothing changed since.
+    /// The sum of the roots of all Merkle trees when the repair began. It equals `rootsAfter` if nothing has changed
+    /// since.
     public let rootsBefore: UInt64
-    /// As `rootsBefore`, now.
+    /// The current sum of the roots of all Merkle trees.
     public let rootsAfter: UInt64
     /// Names of nodes that should take part and cannot be reached.
     public let silent: [String]
 
-    /// Whether it is over with every planned comparison done.
+    /// Whether the repair has ended and completed every planned comparison.
     public var isComplete: Bool {
         self.isOver && self.silent.isEmpty && self.failed == 0 && self.compared >= self.planned
     }

@@ -3,50 +3,46 @@ import GyreMembership
 import GyreMessages
 import GyreRing
 
-/// What another N would move and risk; nothing is done yet.
+/// A preview of the data movement and the risks of changing N.
 package struct ReplicasPlan: Sendable {
-    /// N, and R and W of requests that say none.
+    /// N and the default R and W.
     package struct Numbers: Sendable {
-        /// N.
         package let replicas: Int
-        /// R.
         package let reads: Int
-        /// W.
         package let writes: Int
     }
 
-    /// What becomes of one owner.
+    /// The effect of the change on one owner.
     package struct Share: Sendable {
-        /// Its name.
         package let name: String
-        /// The partitions that it owns today, and afterwards.
+        /// The number of partitions that the node owns before the change.
         package let before: Int
-        /// See `before`.
+        /// The number of partitions that the node owns after the change.
         package let after: Int
-        /// About as many bytes as it fetches, and as it removes afterwards.
+        /// The estimated number of bytes that the node fetches.
         package let bytesFetched: UInt64
-        /// See `bytesFetched`.
+        /// The estimated number of bytes that the node deletes after the change.
         package let bytesFreed: UInt64
     }
 
-    /// The numbers of today, and afterwards.
+    /// N, R and W before the change.
     package let before: Numbers
-    /// See `before`.
+    /// N, R and W after the change.
     package let after: Numbers
     /// Sorted by name.
     package let shares: [Share]
-    /// About as long as it takes.
+    /// The estimated duration of the change.
     package let seconds: Double
-    /// What would go wrong, a sentence each.
+    /// One sentence for each problem that the change would cause.
     package let risks: [String]
 
-    /// Bytes that move in all.
+    /// The total number of bytes to transfer.
     package var bytes: UInt64 { self.shares.reduce(0) { $0 &+ $1.bytesFetched } }
 }
 
-/// Another N, as operators ask for it.
+/// Operator commands that change N.
 extension GyreClient {
-    /// N, and what it is once the change that goes on is over.
+    /// Returns the current N, and the N that will apply when the change in progress is complete.
     package func replicas() async throws(GyreError) -> (today: Int, coming: Int) {
         let state = try await self.ringReport().state
         if let replicas = state.replicas { return (replicas, state.nextReplicas ?? replicas) }
@@ -54,8 +50,9 @@ extension GyreClient {
         return (Int(report.replicas), Int(report.replicas))
     }
 
-    /// What it takes to have `count` replicas of every key.
-    /// - Throws: `badRequest` when that cannot be, or cannot begin now.
+    /// Plans a change to `count` replicas of every key.
+    ///
+    /// - Throws: `badRequest` if the change is impossible or cannot start now.
     package func plan(replicas count: Int) async throws(GyreError) -> ReplicasPlan {
         let status = try await self.gatherStatus()
         let state = try await self.ringReport().state
@@ -73,9 +70,9 @@ extension GyreClient {
         } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(ErrorText.text(of: error))") }
     }
 
-    /// Begins the change; it is on the disk of an owner when this returns.
+    /// Starts to change N. When this returns, an owner has recorded the change on disk.
     package func change(replicas count: Int) async throws(GyreError) {
-        // The first time, every node has to note the format on its disk.
+        // The timeout is long, because the first change of N requires every node to record the format on disk.
         guard case .ring = try await self.call(.admin(.ring(.replicas(count))), timeout: .seconds(10)) else {
             throw Self.unexpectedResponse
         }
@@ -88,7 +85,7 @@ extension ReplicasPlan {
     ) throws(RingError) {
         let partitions = Int(status.reports[0].partitionCount)
         let before = Numbers(replicas: Int(buckets.replicas), reads: Int(buckets.reads), writes: Int(buckets.writes))
-        // Where nodes have different settings, the least ones decide what a client can count on.
+        // If nodes have different settings, a client can rely only on the smallest.
         func size(_ name: String) -> Int {
             status.reports.map { RingOptions.quorumSize(setting: $0.setting(name), replicas: count) }.min() ?? 1
         }
@@ -118,7 +115,7 @@ extension ReplicasPlan {
                 )
             }
         }
-        // Nodes hand over a part of what they would if they left.
+        // When N decreases, nodes hand over a fraction of the data that they would hand over if they left.
         let fetching = ChangeEstimate(status, gained: gained, leaving: []).seconds
         let leaving = ChangeEstimate(status, gained: gained, leaving: state.base.map(\.node)).seconds - fetching
         let surplus = max(0, 1 - Double(next.ownersPerPartition) / Double(base.ownersPerPartition))
@@ -127,7 +124,8 @@ extension ReplicasPlan {
             seconds: fetching + leaving * surplus, risks: risks)
     }
 
-    /// Where a read meets every acknowledged write today, and would not afterwards.
+    /// Describes the quorum settings under which reads see every acknowledged write now, but would not after the
+    /// change.
     private static func staleReads(_ before: Numbers, _ after: Numbers, _ today: BucketReport) -> [String] {
         func risk(_ before: Numbers, _ after: Numbers) -> String? {
             guard before.reads + before.writes > before.replicas, after.reads + after.writes <= after.replicas else {
@@ -160,7 +158,7 @@ extension ReplicasPlan.Numbers {
 }
 
 extension StatusReport {
-    /// Whether the node would refuse puts after it has fetched so much.
+    /// Whether the node's disk would be too full to accept puts after it fetches `bytes`.
     fileprivate func lacksRoom(for bytes: UInt64) -> Bool {
         func value(_ name: String) -> UInt64? { self.counters.first { $0.name == name }?.value }
         guard let free = value(Self.diskFree), let size = value(Self.diskSize) else { return false }

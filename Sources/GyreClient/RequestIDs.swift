@@ -1,15 +1,15 @@
 package import GyreMessages
 import NIOConcurrencyHelpers
 
-/// Gives each operation of one client its name. Safe from any thread.
+/// Generates the request IDs of one client. It is thread-safe.
 package final class RequestIDs: Sendable {
     private let client: UInt64
     private let sequence = NIOLockedValueBox<UInt64>(0)
 
-    /// Draws the client's number at random.
+    /// Chooses a random client number.
     package init() { self.client = UInt64.random(in: 1...(.max)) }
 
-    /// The next name; never given before.
+    /// Returns a new, unique request ID.
     package func next() -> RequestID {
         let sequence = self.sequence.withLockedValue { value in
             value += 1

@@ -4,16 +4,16 @@ package import GyreMessages
 import GyreRing
 import NIOCore
 
-/// What an operator changes about the members of a cluster.
+/// A change of membership that an operator requests.
 package enum RingAction: Hashable, Sendable {
-    /// A node that was started to wait joins.
+    /// Lets a node join that was started in the waiting state.
     case join(String)
-    /// A node hands over what it has and stops.
+    /// Makes a node hand over its data and stop.
     case leave(String)
-    /// A dead node is banned for good.
+    /// Removes a dead node permanently.
     case remove(String)
 
-    /// The verb and the name, as a plan's hash begins.
+    /// The verb and the node name, in the form used at the start of a plan hash.
     package var text: String {
         switch self {
         case .join(let name): "join.\(name)"
@@ -22,7 +22,7 @@ package enum RingAction: Hashable, Sendable {
         }
     }
 
-    /// Reads what `text` says; nil for anything else.
+    /// Parses the `text` of an action. Returns nil if it is invalid.
     package init?(text: Substring) {
         let parts = text.split(separator: ".", maxSplits: 1).map(String.init)
         guard parts.count == 2, MemberRecord.isName(parts[1]) else { return nil }
@@ -34,7 +34,7 @@ package enum RingAction: Hashable, Sendable {
         }
     }
 
-    /// The node meant.
+    /// The name of the affected node.
     package var name: String {
         switch self {
         case .join(let name), .leave(let name), .remove(let name): name
@@ -42,17 +42,17 @@ package enum RingAction: Hashable, Sendable {
     }
 }
 
-/// What a change would move, and what it would put at risk; nothing is done yet.
+/// A preview of the data movement and the risks of a ring change.
 package struct RingPlan: Sendable {
-    /// Data that goes from one node to another.
+    /// A transfer of data from one node to another.
     package struct Link: Sendable {
-        /// Names.
+        /// The name of the sending node.
         package let from: String
-        /// See `from`.
+        /// The name of the receiving node.
         package let to: String
-        /// Replicas of partitions.
+        /// The number of partition replicas to transfer.
         package var partitions: Int
-        /// About as many bytes as they have.
+        /// The estimated size of those replicas.
         package var bytes: UInt64
     }
 
@@ -66,40 +66,39 @@ package struct RingPlan: Sendable {
         package let after: Double
     }
 
-    /// What is planned.
     package let actions: [RingAction]
     /// The version of the ring that the plan starts from.
     package let version: UInt64
-    /// Sorted by names.
+    /// The transfers, sorted by sender and then by receiver.
     package let links: [Link]
     /// Sorted by name.
     package let shares: [Share]
-    /// About as long as it takes when clients leave the nodes alone.
+    /// The estimated duration of the change without client load.
     package let seconds: Double
-    /// Partitions that have fewer than N living owners until the change is over, and afterwards.
+    /// The number of partitions with fewer than N live owners during the change.
     package let belowDuring: Int
-    /// See `belowDuring`.
+    /// The number of partitions with fewer than N owners after the change.
     package let belowAfter: Int
-    /// Partitions whose owners share a zone afterwards although there are zones enough.
+    /// The number of partitions whose owners share a zone after the change, although there are enough zones.
     package let zonesShared: Int
-    /// Owners afterwards, and replicas of every key.
+    /// The number of owners after the change.
     package let owners: Int
-    /// See `owners`.
+    /// N, the number of replicas of each key.
     package let replicas: Int
     /// The names of the owners that are down and are not removed by the plan. The change waits for them.
     package let awaited: [String]
-    /// What `gyre commit` takes; says what is planned, and for which ring.
+    /// The argument for `gyre commit`. It encodes the planned actions and identifies the ring that they apply to.
     package let hash: String
 
-    /// Bytes that move in all.
+    /// The total number of bytes to transfer.
     package var bytes: UInt64 { self.links.reduce(0) { $0 &+ $1.bytes } }
-    /// Replicas of partitions that move.
+    /// The total number of partition replicas to transfer.
     package var partitions: Int { self.links.reduce(0) { $0 + $1.partitions } }
 }
 
-/// Changes of the ring, as operators ask for them.
+/// Operator commands that change the ring.
 extension GyreClient {
-    /// The ring as any node knows it.
+    /// Fetches the state of the ring from any node.
     package func ringReport() async throws(GyreError) -> RingReport {
         guard case .ring(let report) = try await self.call(.admin(.ring(.report))) else {
             throw Self.unexpectedResponse
@@ -107,8 +106,9 @@ extension GyreClient {
         return report
     }
 
-    /// The one member with a name or NodeID; removed ones only with their NodeID.
-    /// - Throws: `badRequest` when there is none, or several.
+    /// Finds the member with the given name or node ID. A removed member is found only by its ID.
+    ///
+    /// - Throws: `badRequest` unless exactly one member matches.
     package func member(_ wanted: String) async throws(GyreError) -> MemberRecord {
         guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let records = report.members.map(\.record)
@@ -130,7 +130,7 @@ extension GyreClient {
         return member
     }
 
-    /// Does one thing to the members, and answers with the ring as the node knows it that did it.
+    /// Applies one membership change, and returns the ring as known to the node that applied it.
     @discardableResult
     package func change(_ action: RingAction, isForced: Bool = false) async throws(GyreError) -> RingReport {
         let node = try await self.member(action.name).node
@@ -143,9 +143,11 @@ extension GyreClient {
         return try await self.asked(request)
     }
 
-    /// A node that owns nothing yet takes the place of another, which is banned if it is dead, and otherwise hands over and goes. Answers
-    /// with what that has lost.
-    /// - Throws: `badRequest` when that is something, unless `isForced`.
+    /// Replaces the node `old` with `new`, which must not own partitions yet. If `old` is dead, it is removed.
+    /// Otherwise it hands over its data and leaves.
+    ///
+    /// - Returns: the partitions that have lost their last copy; nil if there are none.
+    /// - Throws: `badRequest` if a last copy would be lost, unless `isForced`.
     package func replace(_ old: String, with new: String, isForced: Bool) async throws(GyreError) -> LastCopies? {
         let oldRecord = try await self.member(old)
         let newRecord = try await self.member(new)
@@ -166,12 +168,12 @@ extension GyreClient {
         return lost
     }
 
-    /// The partitions that have no known copy without `gone`; nil when there are none.
+    /// Returns the partitions whose only known copies are on the nodes in `gone`, or nil if there are none.
     func lastCopies(of gone: [NodeID]) async throws(GyreError) -> LastCopies? {
         let state = try await self.ringReport().state
         guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let members = report.members.map(\.record)
-        // Founders take writes once all of them have said their word.
+        // Founders accept writes as soon as all of them have announced a stage.
         let founders = state.participants.allSatisfy { state.stage(of: $0) != nil } ? state.next : nil
         do {
             let (base, next) = try state.options(
@@ -191,8 +193,10 @@ extension GyreClient {
         return report
     }
 
-    /// What `actions` together would move and risk.
-    /// - Throws: `badRequest` when a change goes on, a node cannot do it, a last copy would be lost, or fewer than N owners would be left.
+    /// Plans the combined effect of `actions`.
+    ///
+    /// - Throws: `badRequest` if a ring change is in progress, an action is invalid for its node, a last copy would be
+    ///   lost, or fewer than N owners would remain.
     package func plan(_ actions: [RingAction]) async throws(GyreError) -> RingPlan {
         let status = try await self.gatherStatus()
         let ring = try await self.ringReport()
@@ -251,7 +255,7 @@ extension GyreClient {
     }
 }
 
-/// Computes a plan from what nodes report.
+/// Computes a plan from the status reports of the nodes.
 private struct RingPlanner {
     let status: ClusterStatus
     let report: StatusReport
@@ -260,7 +264,7 @@ private struct RingPlanner {
 
     private func name(_ node: NodeID) -> String { nodeName(node, among: self.report.members.map(\.record)) }
 
-    /// The owners afterwards.
+    /// The owners after the change.
     private var after: [RingMember] {
         var owners = self.state.base
         for (action, record) in self.changed {

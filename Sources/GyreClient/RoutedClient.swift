@@ -5,21 +5,24 @@ import GyreWire
 package import Logging
 package import NIOCore
 
-/// Sends each operation straight to the first healthy owner of its key, and elsewhere when that is safe.
+/// Sends each operation directly to the first healthy owner of its key, and retries at other nodes when that is safe.
 ///
-/// **Retries.** What proves to have had no effect (connection refused, not a member, unavailable) goes to another node. A read gets
-/// half of its time at the first node and one more try at another. A write whose connection was lost is never sent again: its
-/// coordinator may have written it before it was killed, and one that is back does not know it any more. It would be there twice, as
-/// siblings, or undo what somebody wrote after the first. The same holds for a key operation, which would count twice.
+/// **Retries.** A request that is known to have had no effect (connection refused, not a member, unavailable) goes to
+/// another node. A read gets half of its time at the first node and one more try at another. A write whose connection
+/// was lost is never sent again. Its coordinator may have stored it before crashing, and would not recognize the
+/// request after a restart. A retry could then create a duplicate sibling or undo a later write. Key operations are not
+/// resent either, because they would be applied twice.
 ///
-/// **Limits.** An operation waits until there is room: for a turn on a connection, and after `overloaded` for a while that doubles.
-/// Only its deadline ends that, and more than `ClientOptions.waitingMax` that wait for one node.
+/// **Limits.** An operation is queued until a connection has capacity, and backs off exponentially after `overloaded`.
+/// It fails only when its deadline passes, or when `ClientOptions.waitingMax` calls are already queued for the node.
 ///
-/// **Identity.** Nothing is sent to a node of another cluster (`ExpectedCluster`), unless that cluster has replaced this one (`ClusterSurvey`).
+/// **Identity.** Nothing is sent to a node of another cluster (`ExpectedCluster`), unless that cluster has replaced
+/// this one (`ClusterSurvey`).
 ///
-/// Not `Sendable`; confined to `loop`: every method is called there, and completions run there, never inside `submit`.
+/// This class is not `Sendable`. All methods and completions run on `loop`, but a completion never runs inside
+/// `submit`.
 package final class RoutedClient {
-    /// Receives the outcome; a `failed` response arrives as the error it is.
+    /// Receives the outcome of an operation. A `failed` response is delivered as an error.
     package typealias Completion = (Result<ClientResponse, GyreError>) -> Void
 
     /// The most nodes that are tried for one operation.
@@ -29,9 +32,9 @@ package final class RoutedClient {
     private static let pauseLeastMilliseconds: Int64 = 4
     private static let pauseDoublingsMax = 5
 
-    /// The loop that everything happens on.
+    /// The event loop to which this client is confined.
     package let loop: any EventLoop
-    /// What is known of the cluster; several clients of one loop may share it.
+    /// The known state of the cluster. Several clients on one loop may share it.
     package let view: ClusterView
 
     private let seeds: [PeerAddress]
@@ -43,7 +46,7 @@ package final class RoutedClient {
     private var survey: ClusterSurvey?
     private var lines: [PeerAddress: NodeLine] = [:]
     private var linesByNode: [NodeID: NodeLine] = [:]
-    /// Every line, members first.
+    /// All lines, with those of members before those of other seeds.
     private var allLines: [NodeLine] = []
     private var turn = 0
     private var generation: UInt64 = .max
@@ -51,11 +54,11 @@ package final class RoutedClient {
     private var nextRefresh = NIODeadline.distantPast
     private var isRefreshing = false
     private var isClosed = false
-    /// Told when the loop was shut down under this client.
+    /// Called if the event loop shuts down while this client is open.
     var onLoopEnd: (() -> Void)?
 
-    /// A client that keeps its own view, or with `sharing` uses one that another client on `loop` keeps. With `encryption` connections
-    /// are encrypted in another way than `options` say.
+    /// Creates a client that maintains its own view, or shares the `view` of another client on `loop`. If `encryption`
+    /// is given, it overrides the TLS settings in `options`.
     package init(
         seeds: [PeerAddress], options: ClientOptions, encryption: ConnectionEncryption? = nil, loop: any EventLoop,
         sharing view: ClusterView? = nil, logger: Logger? = nil
@@ -88,14 +91,14 @@ package final class RoutedClient {
         return self.submit(RoutedOperation(request: request, deadline: deadline, completion: completion))
     }
 
-    /// As the other, with an operation that was made before.
+    /// Starts an operation that the caller has created.
     func submit(_ operation: RoutedOperation) -> RoutedOperation {
         self.loop.assertInEventLoop()
         self.attempt(operation)
         return operation
     }
 
-    /// Sends `request` to exactly `node`, without routing or retries: what one node knows alone, no other can answer.
+    /// Sends `request` to `node` without routing or retries. Use this for requests about the local state of a node.
     @discardableResult
     package func submit(
         _ request: ClientRequest, to node: NodeID, timeout: TimeSpan, completion: @escaping Completion
@@ -116,10 +119,10 @@ package final class RoutedClient {
         return operation
     }
 
-    /// Over a socket one node is asked, and asks the others.
+    /// Whether the client uses a Unix socket. It then talks to only one node, which relays requests to the others.
     private var isLocal: Bool { self.seeds.contains { $0.socketPath != nil } }
 
-    /// What is sent over the line of `node`, so that it answers `request`.
+    /// Returns `request`, wrapped in a relay request if it has to reach `node` through the local node.
     private func addressed(_ request: ClientRequest, to node: NodeID) -> ClientRequest {
         guard self.isLocal, node != self.view.report?.me, case .admin(let admin) = request else { return request }
         return .admin(.relay(node, admin))
@@ -151,7 +154,7 @@ package final class RoutedClient {
 
     // MARK: - One operation
 
-    /// Tries the next node; `error` says why the last one was not good enough.
+    /// Tries the next node. `error` is the failure of the previous attempt.
     private func attempt(_ operation: RoutedOperation, after error: GyreError? = nil) {
         guard !operation.isOver else { return }
         guard !self.isClosed else { return self.fail(operation, .closed) }
@@ -174,7 +177,7 @@ package final class RoutedClient {
     private func send(_ operation: RoutedOperation, over line: NodeLine) {
         if let connection = line.connectionWithRoom() { return self.send(operation, over: connection, of: line) }
         line.wait(until: operation.deadline) { turn in
-            // Its room goes to the next.
+            // If the operation has already ended, the free capacity goes to the next queued call.
             guard !operation.isOver else { return }
             switch turn {
             case .success(let connection): self.send(operation, over: connection, of: line)
@@ -203,7 +206,7 @@ package final class RoutedClient {
             operation.isUnderWay = false
             switch result {
             case .success(.failed(.notMember)):
-                // It stops, or has not begun: what is sent there now could be under way when its connection ends.
+                // Avoid a node that is starting or stopping, because its connection could end with requests in flight.
                 line.noteFailure(at: .now(), reason: "it is joining the cluster or shutting down")
                 operation.nonMember = self.name(of: line)
                 self.onFailure(.notMember, of: operation)
@@ -217,14 +220,14 @@ package final class RoutedClient {
                 line.noteSuccess()
                 operation.finish(.success(response))
             case .failure(let failure):
-                // A node that has said something since is slow with this request, not gone.
+                // A node that has sent anything since this request is only slow, so it stays healthy.
                 if failure != .timeout || connection.lastReceived < sentAt { self.onTrouble(failure, with: line) }
                 self.onFailure(failure, of: operation, over: line)
             }
         }
     }
 
-    /// A node answered that it did not do it.
+    /// Handles a failure that a node reported.
     private func onFailure(_ failure: Failure, of operation: RoutedOperation) {
         let error = GyreError(failure)
         guard !operation.isBound else { return operation.fail(error) }
@@ -235,7 +238,7 @@ package final class RoutedClient {
             self.retryOnce(operation, error)
         case .timeout where operation.isRead: self.retryOnce(operation, error)
         case .unavailable, .diskFull, .clocksDisagree:
-            // Nothing happened, and a node that has just come back, or is cut off, speaks for itself alone.
+            // The request had no effect. Another node may succeed, because this one may be isolated or just restarted.
             operation.refusal = error
             guard self.hasHealthyLine(besides: operation.tried) else { return operation.fail(error) }
             self.retryOnce(operation, error)
@@ -245,7 +248,7 @@ package final class RoutedClient {
         }
     }
 
-    /// No answer came.
+    /// Handles a call that received no response.
     private func onFailure(_ failure: CallFailure, of operation: RoutedOperation, over line: NodeLine) {
         switch failure {
         case .notSent(let reason):
@@ -277,7 +280,8 @@ package final class RoutedClient {
         self.attempt(operation, after: error)
     }
 
-    /// The node is at a limit, and nothing happened: another may have room; when all were asked, some will come free.
+    /// Handles `overloaded`, which means that the request had no effect. Tries another node, or pauses if all have been
+    /// tried.
     private func waitForRoom(_ operation: RoutedOperation, _ error: GyreError) {
         if operation.tried.count < Self.attemptsMax, self.hasHealthyLine(besides: operation.tried) {
             return self.attempt(operation, after: error)
@@ -290,13 +294,14 @@ package final class RoutedClient {
         operation.tried = []
         let most = Self.pauseLeastMilliseconds << min(operation.pauses, Self.pauseDoublingsMax)
         operation.pauses += 1
-        // Drawn, so that those who were refused together do not come back together.
+        // The pause is random, so that operations that were refused together do not retry together.
         let pause = TimeAmount.microseconds(Int64.random(in: most * 500...most * 1_000))
         let moment = min(NIODeadline.now() + pause, operation.deadline)
         self.loop.assumeIsolated().scheduleTask(deadline: moment) { self.attempt(operation, after: error) }
     }
 
-    /// The first healthy owner not tried yet; else any healthy node; else the one whose time to be probed comes first.
+    /// Chooses a node that has not been tried. Prefers a healthy owner, then any healthy node, then the next node due
+    /// for a probe.
     private func line(for operation: RoutedOperation) -> NodeLine? {
         if self.view.generation != self.generation { self.adoptView() }
         var best: NodeLine?
@@ -374,7 +379,8 @@ package final class RoutedClient {
         let operation = RoutedOperation(request: .admin(.status), deadline: now, completion: { _ in })
         guard let line = self.line(for: operation) else { return }
         self.isRefreshing = true
-        // Whoever fails in the meantime makes the view stale again; the tick bounds how often it is asked for.
+        // Set this first, so that a failure during the refresh marks the view stale again. The tick limits the refresh
+        // rate.
         self.nextRefresh = now + .nanoseconds(self.options.refreshInterval.span.nanoseconds)
         self.askStatus(line, timeout: Self.refreshTimeout) { result in
             self.isRefreshing = false
@@ -386,7 +392,7 @@ package final class RoutedClient {
         line.isProbing = true
         self.askStatus(line, timeout: Self.refreshTimeout) { result in
             line.isProbing = false
-            // After an outage TCP may take minutes to find out that it is over; a new connection does not.
+            // After an outage, an existing TCP connection may take minutes to recover, but a new one works at once.
             if case .failure = result { line.closeUnlessLoggingIn() }
         }
     }
@@ -413,7 +419,7 @@ package final class RoutedClient {
         }
     }
 
-    /// Opens lines for new members and ends those of removed ones; seeds stay as a last resort.
+    /// Creates lines for new members and closes those of removed members. Seeds are kept as a last resort.
     private func adoptView() {
         self.generation = self.view.generation
         var kept: [PeerAddress: NodeLine] = [:]
@@ -445,7 +451,7 @@ package final class RoutedClient {
 
     private func makeLine(_ address: PeerAddress) -> NodeLine {
         var options = self.options
-        // A node of another cluster may have got the address of a member.
+        // Require the cluster's name, because a node of another cluster may have taken over a member's address.
         if let cluster = self.view.report?.cluster { options.cluster = cluster }
         options.isAddressUnconfirmed = self.view.report == nil && address.socketPath == nil
         return NodeLine(

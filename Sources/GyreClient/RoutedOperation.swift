@@ -2,23 +2,23 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// One operation on its way through a `RoutedClient`. Completes exactly once; confined to the client's loop.
+/// An operation in progress in a `RoutedClient`. It completes exactly once, and is confined to the client's loop.
 package final class RoutedOperation {
     let request: ClientRequest
-    /// When it ends at the latest.
     private(set) var deadline: NIODeadline
     let isRead: Bool
     /// For a request without a key: the key whose owners are asked first.
     var routingName: ObjectName?
     var tried: [NodeLine] = []
     var hasRetried = false
-    /// It is for one certain node, and no other will do.
+    /// Whether the operation is addressed to one specific node and must not be retried elsewhere.
     var isBound = false
-    /// A node has it, and has not said yet what became of it.
+    /// Whether the request has been sent and its response is outstanding.
     var isUnderWay = false
-    /// How many times it was let wait because nodes were at a limit.
+    /// The number of times that the operation has backed off.
     var pauses = 0
-    /// A node's word that too few replicas can be reached; says more than that the next node cannot be reached.
+    /// The last refusal from a node, such as `unavailable`. It is reported in place of a later, less informative
+    /// connection error.
     var refusal: GyreError?
     /// A node that has answered that it is not a member.
     var nonMember: String?
@@ -26,7 +26,7 @@ package final class RoutedOperation {
     private var hasBegun = false
     private var completion: RoutedClient.Completion?
 
-    /// Takes at most `timeout` from when it first has room, for which it waits at most until `deadline`.
+    /// The operation may be queued until `deadline`. Its `timeout` starts when it first gets a connection.
     init(
         request: ClientRequest, deadline: NIODeadline, timeout: TimeAmount = .nanoseconds(.max),
         completion: @escaping RoutedClient.Completion
@@ -36,11 +36,11 @@ package final class RoutedOperation {
         self.timeout = timeout
         self.completion = completion
         switch request {
-        // A change of a bucket that is done twice is the same change.
+        // Changes of a bucket are treated like writes, and are not resent after a lost connection.
         case .write, .admin(.bucketSet): self.isRead = false
         case .admin(.operate): self.isRead = false
         case .admin(.transact(let commit)): self.isRead = commit.writes.isEmpty
-        // What operators ask does no more when it is asked twice.
+        // The remaining administrative requests are idempotent, so they can be retried like reads.
         case .get, .list, .admin: self.isRead = true
         }
     }
@@ -55,10 +55,10 @@ package final class RoutedOperation {
         }
     }
 
-    /// Whether it has completed; what still comes is of no interest.
+    /// Whether the operation has completed. Later responses are ignored.
     var isOver: Bool { self.completion == nil }
 
-    /// It has room, and its time begins.
+    /// Starts the timeout when the operation first gets a connection.
     func begin(at now: NIODeadline) {
         guard !self.hasBegun else { return }
         self.hasBegun = true
@@ -83,6 +83,6 @@ package final class RoutedOperation {
         self.finish(.failure(error))
     }
 
-    /// Completes it now, whatever a node makes of it.
+    /// Fails the operation immediately. A node may still execute the request.
     package func cancel() { self.fail(.cancelled(mayHaveHappened: self.isUnderWay)) }
 }

@@ -4,7 +4,7 @@ import GyreData
 import GyreMessages
 
 extension GetResult {
-    /// What a get returns that is shown these siblings.
+    /// Creates the result of a get from the visible siblings of a key.
     package init(shown siblings: Siblings, of name: ObjectName, decoder: (any ValueDecoder)? = nil) {
         self.init(
             context: CausalContext(siblings.context, of: name),

@@ -2,14 +2,13 @@ package import GyreCausality
 import GyreMessages
 public import NIOCore
 
-/// What a set, a hash, a sorted set, a list or a stream holds, as Redis clients make them too.
+/// The contents of a set, hash, sorted set, list or stream. These are the same collections that Redis clients use.
 public struct StoredCollection: Hashable, Sendable {
-    /// What it is; `rawValue` is the name that Redis has for it.
+    /// The type of a collection. `rawValue` is the name that Redis uses for it.
     public enum Kind: String, Sendable {
         case set, hash, list, stream
         case sortedSet = "zset"
 
-        /// That of a stored collection.
         package init(_ kind: Collection.Kind) {
             self =
                 switch kind {
@@ -22,20 +21,20 @@ public struct StoredCollection: Hashable, Sendable {
         }
     }
 
-    /// One of them.
+    /// One member of a collection.
     public struct Member: Hashable, Sendable {
-        /// The member of a set, the field of a hash; empty for an element of a list.
+        /// The member of a set or sorted set, or the field name in a hash. It is empty for a list.
         public let name: ByteBuffer
-        /// The value of a field, the score in a sorted set, an element of a list; empty in a set.
+        /// The value of a hash field, the score in a sorted set, or the element of a list. It is empty for a set.
         public let value: ByteBuffer
     }
 
-    /// What it is.
+    /// The type of this collection.
     public let kind: Kind
-    /// In the order of the list, else of the names' bytes.
+    /// All members. A list keeps its order, and other collections are sorted bytewise by name.
     public let all: [Member]
 
-    /// The names of all, or the elements of a list, as text.
+    /// The member names, or the elements of a list, as strings.
     public var texts: [String] { self.all.map { String(buffer: self.kind == .list ? $0.value : $0.name) } }
     /// The value of a field or the score of a member, as text.
     public subscript(_ name: String) -> String? {
@@ -58,15 +57,15 @@ public struct MemberChange: Hashable, Sendable {
     public static func add(_ member: ByteBuffer) -> Self { Self(.add(member)) }
     /// Adds a member to a set.
     public static func add(_ member: String) -> Self { .add(ByteBuffer(string: member)) }
-    /// Gives a field of a hash a value.
+    /// Sets a field of a hash.
     public static func put(_ field: ByteBuffer, _ value: ByteBuffer) -> Self { Self(.put(field: field, value: value)) }
-    /// Gives a field of a hash a value.
+    /// Sets a field of a hash.
     public static func put(_ field: String, _ value: String) -> Self {
         .put(ByteBuffer(string: field), ByteBuffer(string: value))
     }
-    /// Gives a member of a sorted set a score.
+    /// Sets the score of a member of a sorted set.
     public static func score(_ member: ByteBuffer, _ score: Double) -> Self { Self(.score(member: member, score)) }
-    /// Gives a member of a sorted set a score.
+    /// Sets the score of a member of a sorted set.
     public static func score(_ member: String, _ score: Double) -> Self { .score(ByteBuffer(string: member), score) }
     /// Adds an element at the end of a list.
     public static func append(_ element: ByteBuffer) -> Self { Self(.push(element, isFront: false)) }
@@ -76,8 +75,8 @@ public struct MemberChange: Hashable, Sendable {
     public static func prepend(_ element: ByteBuffer) -> Self { Self(.push(element, isFront: true)) }
     /// Adds an element at the front of a list.
     public static func prepend(_ element: String) -> Self { .prepend(ByteBuffer(string: element)) }
-    /// Removes a member, a field, or all such elements of a list.
+    /// Removes a member or a hash field. In a list, removes all elements equal to `name`.
     public static func remove(_ name: ByteBuffer) -> Self { Self(.remove(name)) }
-    /// Removes a member, a field, or all such elements of a list.
+    /// Removes a member or a hash field. In a list, removes all elements equal to `name`.
     public static func remove(_ name: String) -> Self { .remove(ByteBuffer(string: name)) }
 }

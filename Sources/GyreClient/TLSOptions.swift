@@ -2,17 +2,18 @@
     import GyreTLS
     import NIOCore
 
-    /// Which files a client's encrypted connections need, all in PEM form. Renewed ones are taken by the next connection. Pure value.
+    /// The paths of the PEM files for a client's TLS connections. If the files are renewed, new connections use the new
+    /// contents.
     public struct TLSOptions: Hashable, Sendable {
-        /// The authorities that nodes' certificates must come from, such as the `ca.pem` of `gyre certs`; nil for those that the system
-        /// trusts.
+        /// The certificate authorities that may sign the nodes' certificates, such as the `ca.pem` of `gyre certs`; nil
+        /// for the system's trusted authorities.
         public var authorities: String?
-        /// The client's own certificate, for a cluster that knows users by them.
+        /// The client certificate, for a cluster that authenticates users by certificate.
         public var certificate: String?
-        /// The key of that certificate.
+        /// The private key of the client certificate.
         public var key: String?
 
-        /// Files by their paths.
+        /// Creates options from the paths of the files.
         public init(authorities: String? = nil, certificate: String? = nil, key: String? = nil) {
             self.authorities = authorities
             self.certificate = certificate
@@ -21,11 +22,11 @@
     }
 
     extension ClientOptions {
-        /// What encrypts the connections of one client; nil for plain ones.
+        /// Creates the encryption for one client's connections. Returns nil if TLS is not configured.
         package func makeEncryption() -> ConnectionEncryption? {
             guard let tls = self.tls else { return nil }
             var pair: (chain: String, key: String)?
-            // A file may hold both.
+            // One file may contain both the certificate and its key.
             if let certificate = tls.certificate { pair = (certificate, tls.key ?? certificate) }
             let client = TLSClient(authorities: tls.authorities, certificate: pair)
             return ConnectionEncryption(
@@ -34,7 +35,7 @@
     }
 #else
     extension ClientOptions {
-        /// Without the trait TLS there are plain connections only.
+        /// Always returns nil, because connections are unencrypted without the `TLS` trait.
         package func makeEncryption() -> ConnectionEncryption? { nil }
     }
 #endif

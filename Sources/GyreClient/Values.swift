@@ -18,8 +18,9 @@ extension GyreClient {
     /// the encoder's. With a JSON type (`application/json`, `text/json` or one that ends in `+json`), `Data` is stored
     /// as a Base64 string. To store bytes that already are a JSON document, pass a `ByteBuffer`.
     ///
-    /// What is not given is the bucket's default; `PutOptions` says what each means.
-    /// - Throws: `GyreError`; look at `mayHaveHappened` before doing it again.
+    /// Omitted arguments use the bucket's defaults. See `PutOptions` for their meanings.
+    ///
+    /// - Throws: `GyreError`. Check `mayHaveHappened` before you retry.
     @discardableResult @_disfavoredOverload
     public func put<Value: Encodable>(
         bucket: String, key: String, value: Value, mode: WriteMode = .readFirst, contentType: String = "",
@@ -33,7 +34,7 @@ extension GyreClient {
         return try await self.put(bucket: bucket, key: key, value: value, options: options, encoder: encoder)
     }
 
-    /// As the other, with options that were put together before.
+    /// Encodes and stores `value` like the other `put`, but takes its settings as `PutOptions`.
     @discardableResult @_disfavoredOverload
     public func put<Value: Encodable>(
         bucket: String, key: String, value: Value, options: PutOptions, encoder: (any ValueEncoder)? = nil
@@ -42,7 +43,7 @@ extension GyreClient {
         return try await self.put(bucket: bucket, key: key, value: encoded.bytes, options: encoded.applied(to: options))
     }
 
-    /// Reads a key; a key that is not there is a result without siblings, not an error.
+    /// Reads a key. If the key does not exist, the result has no siblings and no error is thrown.
     @_disfavoredOverload
     public func get(
         bucket: String, key: String, reads: ReplicaCount = .standard, primaryReads: ReplicaCount = .standard,
@@ -52,15 +53,18 @@ extension GyreClient {
         return try await self.get(bucket: bucket, key: key, options: options)
     }
 
-    /// The one value of a key; nil when there is none.
+    /// Returns the decoded value of a key, or nil if the key does not exist.
     ///
-    /// Concurrent puts leave several values. `merge` makes one of two, again and again; without it they are an error, which carries
-    /// them (`GyreError.found`). To change the value and store it again, call `update` instead.
+    /// Concurrent puts leave several values, which `merge` combines two at a time. Without `merge`, several values
+    /// cause an error that carries them in `GyreError.found`. To change the value and store it again, call `update`
+    /// instead.
     ///
     /// If you read `Data` and the whole value is a JSON string of valid Base64, it is decoded whatever its content
     /// type, unless `put` has marked it with the metadata field `gyre-encoding: raw`. To read the exact bytes that
     /// another kind of client has written, use `ByteBuffer`.
-    /// - Throws: `GyreError`; `badRequest` with `found` when there are several values, or one that is no `Value`.
+    ///
+    /// - Throws: `GyreError`. It is a `badRequest` with `found` if there are several values and no `merge`, or if a
+    ///   value cannot be decoded as `Value`.
     public func get<Value: Decodable>(
         bucket: String, key: String, as type: Value.Type, reads: ReplicaCount = .standard,
         primaryReads: ReplicaCount = .standard, timeout: Duration? = nil, decoder: (any ValueDecoder)? = nil,
@@ -71,7 +75,7 @@ extension GyreClient {
             .value(as: type, decoder: decoder, merge: merge)
     }
 
-    /// Removes what the mode covers; concurrent values stay.
+    /// Deletes the values that `mode` covers. Concurrent values remain.
     @discardableResult @_disfavoredOverload
     public func delete(
         bucket: String, key: String, mode: WriteMode = .readFirst, reads: ReplicaCount = .standard,
@@ -85,10 +89,11 @@ extension GyreClient {
 }
 
 extension GetResult {
-    /// All values, decoded: none when there is no such key, several after concurrent puts.
+    /// Returns all values, decoded. There are none if the key does not exist, and several after concurrent puts.
     ///
-    /// A put with the mode `.given(context)` replaces exactly these, and no value that came later.
-    /// - Throws: `badRequest` with `found` when one of them is no `Value`.
+    /// A put with the mode `.given(context)` replaces exactly these values, and none that were written later.
+    ///
+    /// - Throws: `badRequest` with `found` if a value cannot be decoded as `Value`.
     public func values<Value: Decodable>(as type: Value.Type, decoder: (any ValueDecoder)? = nil) throws(GyreError)
         -> [Value]
     {
@@ -103,7 +108,7 @@ extension GetResult {
         return values
     }
 
-    /// The one value, merged if there are several; nil when there is none.
+    /// Returns the decoded value, merging siblings if there are several. Returns nil if the key does not exist.
     func value<Value: Decodable>(
         as type: Value.Type, decoder: (any ValueDecoder)?, merge: ((Value, Value) -> Value)?
     ) throws(GyreError) -> Value? {
