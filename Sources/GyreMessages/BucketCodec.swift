@@ -1,7 +1,7 @@
 package import GyreBase
 import NIOCore
 
-/// The one form of bucket properties, on the wire and on disk; docs/internals/storage-format.md shows the bytes.
+/// The encoding of bucket properties, on the wire and on disk. See docs/internals/storage-format.md for the layout.
 extension BucketProperties {
     private enum Flag {
         // On the wire and on disk; never renumber.
@@ -15,7 +15,7 @@ extension BucketProperties {
         static let home: UInt8 = 0x80
     }
 
-    /// Appends one bit for each property that is set, then those, in the order of the bits.
+    /// Appends a flag byte with one bit for each property that is set, followed by those properties in bit order.
     package func encode(into buffer: inout ByteWriter) {
         var flags: UInt8 = 0
         if self.reads != .standard { flags |= Flag.reads }
@@ -36,7 +36,7 @@ extension BucketProperties {
         self.home?.encode(into: &buffer)
     }
 
-    /// Reads what `encode` wrote; refuses every other form.
+    /// Reads what `encode` wrote. Throws on any other encoding.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init()
         let flags = try buffer.readFixed(as: UInt8.self)
@@ -71,7 +71,7 @@ extension BucketProperties {
 }
 
 extension BucketName {
-    /// Appends the bytes, counted.
+    /// Appends the name with a length prefix.
     package func encode(into buffer: inout ByteWriter) { buffer.writeCounted(self.bytes) }
 
     /// Reads what `encode` wrote; refuses an empty or too long name.
@@ -82,9 +82,9 @@ extension BucketName {
 }
 
 extension BucketRecord: GossipedRecord {
-    /// The fewest bytes of a record: a name of one byte, counter, node, flags.
+    /// The minimum encoded size of a record: a one-byte name, the counter, the node and the flags.
     package static let encodedBytesMin = 2 + 1 + 8 + 1
-    /// What is wrong with records that are not sorted by name.
+    /// The error for records that are not sorted by name.
     package static let disorder = DecodeError.invalid(field: "bucket order")
 
     /// Appends the name, the version and the properties. A record with a version for each property begins with an empty name,
@@ -150,7 +150,7 @@ extension QuorumSize {
         static let matching: UInt8 = 5
     }
 
-    /// Appends the kind, then the count if it is one.
+    /// Appends the kind, followed by the number for `count`.
     package func encode(into buffer: inout ByteWriter) {
         switch self {
         case .standard: buffer.writeInteger(Kind.standard)
@@ -164,7 +164,7 @@ extension QuorumSize {
         }
     }
 
-    /// Reads what `encode` wrote; whether a count makes sense is for the node to say.
+    /// Reads what `encode` wrote. The node validates the count later.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.standard: self = .standard

@@ -1,12 +1,11 @@
 package import GyreBase
 package import NIOCore
 
-/// What a bucket is called: 1 to 255 opaque bytes. Pure value with bytes of its own; safe from any thread.
+/// The name of a bucket: 1 to 255 opaque bytes.
 package struct BucketName: Hashable, Comparable, Sendable {
-    /// The bytes.
     package let bytes: ByteBuffer
 
-    /// Checks the length and copies, so that a name that is kept does not keep the message alive that brought it.
+    /// Checks the length and copies `bytes`, so that a stored name does not retain the message that contained it.
     /// Throws `ObjectNameError.bucket`.
     package init(_ bytes: ByteBuffer) throws(ObjectNameError) {
         guard (1...ObjectName.bucketBytesMax).contains(bytes.readableBytes) else {
@@ -32,56 +31,55 @@ package struct BucketName: Hashable, Comparable, Sendable {
         }
     }
 
-    /// In the order of the bytes.
+    /// Compares names bytewise.
     package static func < (a: Self, b: Self) -> Bool {
         a.bytes.readableBytesView.lexicographicallyPrecedes(b.bytes.readableBytesView)
     }
 }
 
-/// What a get of a bucket shows where there are several siblings.
+/// What a get returns when a key has several siblings.
 package enum SiblingRule: UInt8, Hashable, Sendable {
     // On the wire and on disk; never renumber.
-    /// All of them (`conflicts=siblings`).
+    /// All siblings (`conflicts=siblings`).
     case showAll = 1
-    /// One value, as `Heads` merge them (`conflicts=lww`), under the context of all.
+    /// One value merged by `Heads`, with a context that covers all siblings (`conflicts=lww`).
     case lastWriteWins = 2
 
-    /// The rule of a bucket that has none: `lastWriteWins` for the databases of Redis clients, which know no siblings (`redis` and
-    /// `redis:1` to `redis:15`), and `showAll` for all others.
+    /// The default rule of a bucket. It is `lastWriteWins` for Redis databases (`redis` and `redis:1` to `redis:15`),
+    /// whose clients cannot handle siblings, and `showAll` for all other buckets.
     package static func standard(of bucket: ByteBuffer) -> SiblingRule {
         BucketName.isRedisDatabase(bucket) ? .lastWriteWins : .showAll
     }
 }
 
-/// What a bucket does differently from the rest of the cluster; everything may be left unset. Pure value.
+/// The settings in which a bucket overrides the defaults of the cluster. All of them are optional.
 package struct BucketProperties: Hashable, Sendable {
-    /// R where a get does not say; `standard` when not set.
+    /// The default R for gets; `standard` if not set.
     package var reads = QuorumSize.standard
-    /// W where a put or delete does not say; `standard` when not set.
+    /// The default W for puts and deletes; `standard` if not set.
     package var writes = QuorumSize.standard
-    /// PR where a get does not say; `standard` when not set, which asks for none.
+    /// The default PR for gets; `standard` if not set, which requires no primary.
     package var primaryReads = QuorumSize.standard
-    /// PW where a put does not say; `standard` when not set, which asks for none.
+    /// The default PW for puts; `standard` if not set, which requires no primary.
     package var primaryWrites = QuorumSize.standard
-    /// What a get shows; nil when not set, which is `SiblingRule.standard`.
+    /// What a get returns for siblings; nil if not set, which means `SiblingRule.standard`.
     package var siblings: SiblingRule?
-    /// How long a value lives whose put does not say, in milliseconds, at least 1; nil for ever.
+    /// The default TTL for puts in milliseconds, at least 1; nil for no expiry.
     package var timeToLiveMilliseconds: UInt64?
-    /// Whether fallbacks may stand in for primaries; nil when not set, which is yes unless `strict-redis` applies.
+    /// Whether fallbacks may replace primaries; nil if not set, which means true unless `strict-redis` applies.
     package var sloppy: Bool?
-    /// Where it is written; nil for every region.
+    /// The only region that may write to the bucket; nil if all regions may.
     package var home: BucketHome?
 
-    /// Nothing set.
     package init() {}
 
-    /// Whether nothing is set.
+    /// Whether no property is set.
     package var isEmpty: Bool { self == BucketProperties() }
 
     /// Whether fallbacks count towards a quorum (sloppy quorum), unless a request asks for primaries.
     package var allowsFallbacks: Bool { self.sloppy ?? true }
 
-    /// Sets or unsets one property; `replicas` is only checked, by the node, and not kept.
+    /// Sets or unsets one property. `replicas` is not stored, and is only validated by the node.
     package mutating func apply(_ change: BucketChange) {
         switch change {
         case .replicas: break
@@ -99,7 +97,7 @@ package struct BucketProperties: Hashable, Sendable {
 
 /// One property to be set, or unset with `standard` or nil.
 package enum BucketChange: Hashable, Sendable {
-    /// N; a node refuses anything but the cluster's.
+    /// N. A node refuses any value other than the cluster's N.
     case replicas(UInt8)
     /// R.
     case reads(QuorumSize)
@@ -109,28 +107,28 @@ package enum BucketChange: Hashable, Sendable {
     case primaryReads(QuorumSize)
     /// PW.
     case primaryWrites(QuorumSize)
-    /// What a get shows of several siblings.
+    /// What a get returns for siblings.
     case siblings(SiblingRule?)
     /// The default time to live in milliseconds, at least 1.
     case timeToLive(UInt64?)
-    /// Whether fallbacks may stand in.
+    /// Whether fallbacks may replace primaries.
     case sloppy(Bool?)
-    /// Where it is written. One that is not `isMoving` is forced.
+    /// The home region. A home that is not `isMoving` takes effect immediately, as a forced move.
     case home(BucketHome?)
 
-    /// The most changes in one request.
+    /// The maximum number of changes in one request.
     package static let countMax = 32
 }
 
-/// Records of buckets with what stands in for properties that are not set.
+/// The records of some buckets, and the defaults for properties that are not set.
 package struct BucketReport: Hashable, Sendable {
     /// N, the same for all buckets.
     package var replicas: UInt8
-    /// R of the answering node, where a bucket has none.
+    /// The answering node's default R, for buckets that do not set one.
     package var reads: UInt8
-    /// W of the answering node, where a bucket has none.
+    /// The answering node's default W, for buckets that do not set one.
     package var writes: UInt8
-    /// The buckets asked for, by name.
+    /// The requested buckets, sorted by name.
     package var buckets: [BucketRecord]
     /// One entry for each of `buckets`, in the same order; empty before `FormatVersion.ballots`.
     package var strictness: [BucketStrictness]
@@ -140,7 +138,6 @@ package struct BucketReport: Hashable, Sendable {
         zip(self.buckets, self.strictness).first { $0.0.name == name }?.1
     }
 
-    /// Joins the parts.
     package init(
         replicas: UInt8, reads: UInt8, writes: UInt8, buckets: [BucketRecord], strictness: [BucketStrictness] = []
     ) {
@@ -152,5 +149,5 @@ package struct BucketReport: Hashable, Sendable {
     }
 }
 
-/// What nodes tell each other about buckets.
+/// The gossip message that replicates bucket properties.
 package typealias BucketMessage = GossipMessage<BucketRecord>

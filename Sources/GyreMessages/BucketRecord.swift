@@ -1,14 +1,13 @@
 package import GyreBase
 import NIOCore
 
-/// Orders the changes of one bucket: by their counters, and then by their nodes. Pure value.
+/// The version of a change to a bucket. Versions are ordered by counter and then by node.
 package struct BucketVersion: Hashable, Comparable, Sendable {
-    /// One more than the counter of the record that the node knew; 0 if nothing was ever set.
+    /// One more than the counter of the record that the change replaced; 0 if no property was ever set.
     package let counter: UInt64
     /// The node that accepted the change.
     package let node: NodeID
 
-    /// Joins the two.
     package init(counter: UInt64, node: NodeID) {
         self.counter = counter
         self.node = node
@@ -18,18 +17,17 @@ package struct BucketVersion: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { (a.counter, a.node) < (b.counter, b.node) }
 }
 
-/// The properties of one bucket, each with the version of its last change. Pure value.
+/// The properties of one bucket, each with the version of its last change.
 ///
 /// Records are never removed, because an older one could then come back. A bucket without properties keeps an empty record.
 package struct BucketRecord: Hashable, Sendable {
-    /// The bucket.
     package let name: BucketName
-    /// What is set.
     package private(set) var properties: BucketProperties
     /// One version for each `BucketProperties.Key`, in the order of the keys.
     private(set) var versions: [BucketVersion]
 
-    /// The most records in a table and in a message; merges may pass the limit of what can be set, never this.
+    /// The hard limit on records in a table or a message. Merges may exceed the lower limit for new records, but never
+    /// this one.
     package static let countMax = 4_096
 
     /// A record in which all properties, whether set or not, have the same version.

@@ -1,7 +1,7 @@
 package import GyreBase
 package import GyreCausality
 
-/// An acknowledged write, as blocked clients and keyspace notifications hear of it. Pure value.
+/// An acknowledged write, as it is reported to blocked clients and keyspace notifications.
 package struct Change: Hashable, Sendable {
     /// What the write did.
     package enum Kind: Hashable, Sendable {
@@ -15,14 +15,11 @@ package struct Change: Hashable, Sendable {
         case deleted
     }
 
-    /// The write.
     package let id: RequestID
-    /// Its key.
     package let name: ObjectName
-    /// What it did.
     package let kind: Kind
 
-    /// What `write` does.
+    /// Describes the effect of `write`.
     package init(_ write: WriteRequest) {
         (self.id, self.name) = (write.id, write.name)
         guard case .put(let put) = write, !put.metadata.isEnding else {
@@ -44,11 +41,11 @@ package struct Change: Hashable, Sendable {
         self.kind = version.collectionKind.map(Kind.members) ?? .set(hasTTL: version.expiry != nil)
     }
 
-    /// Whether a put with this metadata may bring what a blocked client waits for.
+    /// Whether a put with this metadata may add an element that a blocked client is waiting for.
     package static func mayUnblock(_ metadata: VersionMetadata) -> Bool { Collection.Kind(metadata)?.isQueue ?? false }
 }
 
 extension Collection.Kind {
-    /// Whether clients can block until it has a member.
+    /// Whether clients can block until a collection of this type has a member.
     package var isQueue: Bool { self == .list || self == .sorted }
 }

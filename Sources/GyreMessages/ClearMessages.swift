@@ -1,22 +1,21 @@
 package import GyreCausality
 package import NIOCore
 
-/// What a client wants cleared: the keys that a bucket had at a moment, as far as they lie in a part of the ring.
+/// A request to delete the keys that a bucket had at a given moment, within one range of the ring.
 ///
-/// Each request is a page: its answer says where to go on, and any node can. Pure value.
+/// Each request handles one page. The response gives the position of the next page, which any node can handle.
 package struct ClearRequest: Hashable, Sendable {
-    /// The bucket.
     package var bucket: ByteBuffer
     /// Only keys that begin with these bytes, at most `ObjectName.keyBytesMax`.
     package var prefix: ByteBuffer
-    /// What was written later stays.
+    /// Values that were written after this moment are kept.
     package var moment: Moment
-    /// Where to go on.
+    /// The start of the range.
     package var from: ListPosition
-    /// The first group of tokens that belongs to somebody else's part; nil for the end of the ring.
+    /// The exclusive end of the range; nil for the end of the ring.
     package var end: ListPosition?
 
-    /// The whole ring.
+    /// By default, the range is the whole ring.
     package init(
         bucket: ByteBuffer, prefix: ByteBuffer = ByteBuffer(), moment: Moment, from: ListPosition = .start,
         end: ListPosition? = nil
@@ -29,26 +28,25 @@ package struct ClearRequest: Hashable, Sendable {
     }
 }
 
-/// What became of a page.
+/// The result of clearing one page.
 package struct ClearedKeys: Hashable, Sendable {
-    /// Keys that had a value and have none of that time any more.
+    /// The number of keys whose values from before the moment were deleted.
     package var deleted: UInt64
-    /// Where to go on; nil when the part is done. A key whose delete failed lies behind it.
+    /// The start of the next page; nil if the range is finished. It never moves past a key whose delete failed.
     package var next: ListPosition?
 
-    /// Joins the two.
     package init(deleted: UInt64, next: ListPosition?) {
         self.deleted = deleted
         self.next = next
     }
 }
 
-/// Clears buckets page by page: says what to ask for next, several pages at a time, and counts what came of it. Pure value.
+/// Plans the pages of a clear, several of which run at a time, and adds up their results.
 ///
-/// It begins with one page for all of a bucket, which is enough for a small one. While there is more to do than pages under way, the rest is
-/// halved, so that soon all nodes work on a large one.
+/// The walk starts with one page for each bucket, which is enough for a small bucket. Whenever no other page is
+/// waiting, the remaining range is split in half, so that a large bucket is soon spread over all nodes.
 package struct ClearWalk: Sendable {
-    /// Pages under way at once.
+    /// The maximum number of pages in flight.
     package static let pagesMax = 8
 
     private var waiting: [ClearRequest] = []
@@ -65,25 +63,25 @@ package struct ClearWalk: Sendable {
         self.left = self.size
     }
 
-    /// Whether everything is done.
+    /// Whether all pages are finished.
     package var isOver: Bool { self.waiting.isEmpty && self.underWay == 0 }
 
-    /// How much of the ring is done, 0 to 1.
+    /// The fraction of the work that is finished, from 0 to 1.
     package var share: Double { self.size == 0 ? 1 : Double(self.size - self.left) / Double(self.size) }
 
-    /// The next page to ask for; nil when enough are under way, or none is left.
+    /// Returns the next page to request, or nil if `pagesMax` pages are in flight or none is waiting.
     package mutating func next() -> ClearRequest? {
         guard self.underWay < Self.pagesMax, let request = self.waiting.popLast() else { return nil }
         self.underWay += 1
         return request
     }
 
-    /// A page has its answer.
+    /// Records the result of a page, and queues the rest of its range.
     package mutating func take(_ page: ClearedKeys, of request: ClearRequest) {
         self.underWay -= 1
         self.deleted &+= page.deleted
         var rest = request
-        // No node leads back to what is done.
+        // Never move backward, whatever the node answered.
         rest.from = max(request.from, page.next ?? .start)
         guard page.next != nil, rest.size > 0 else {
             self.left -= request.size
@@ -99,7 +97,7 @@ package struct ClearWalk: Sendable {
         self.waiting.append(rest)
     }
 
-    /// A page has failed, and has to be asked for again.
+    /// Queues a failed page again.
     package mutating func giveBack(_ request: ClearRequest) {
         self.underWay -= 1
         self.waiting.append(request)
@@ -107,13 +105,13 @@ package struct ClearWalk: Sendable {
 }
 
 extension ClearRequest {
-    /// Groups of tokens in the part.
+    /// The number of token groups in the range.
     fileprivate var size: UInt64 {
         let end = self.end?.rawValue ?? ListPosition.count
         return end - min(end, self.from.rawValue)
     }
 
-    /// Where the part can be halved.
+    /// The midpoint of the range; nil if the range is too small to split.
     fileprivate var middle: ListPosition? {
         self.size < 2 ? nil : ListPosition(rawValue: self.from.rawValue + self.size / 2)
     }

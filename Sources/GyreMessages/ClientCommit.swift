@@ -2,14 +2,14 @@ package import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// The end of a client's optimistic transaction: all writes are done if no key that was read has changed, and else none. Pure value.
+/// The commit of a client's optimistic transaction. All writes are applied if no key that was read has changed.
+/// Otherwise none is.
 package struct ClientCommit: Hashable, Sendable {
     /// A key as the client has read it.
     package struct Read: Hashable, Sendable {
         package let name: ObjectName
         package let version: KeyVersion
 
-        /// Joins the two.
         package init(_ name: ObjectName, version: KeyVersion) { (self.name, self.version) = (name, version) }
     }
 
@@ -19,10 +19,9 @@ package struct ClientCommit: Hashable, Sendable {
         /// Nil for a delete.
         package let value: ByteBuffer?
         package let metadata: VersionMetadata
-        /// Nil for as long as the bucket says.
+        /// Nil for the bucket's default TTL.
         package let timeToLiveMilliseconds: UInt64?
 
-        /// Joins the parts.
         package init(
             _ name: ObjectName, value: ByteBuffer?, metadata: VersionMetadata = .none,
             timeToLiveMilliseconds: UInt64? = nil
@@ -35,13 +34,12 @@ package struct ClientCommit: Hashable, Sendable {
     package let reads: [Read]
     package let writes: [Write]
 
-    /// Joins the two.
     package init(reads: [Read], writes: [Write]) { (self.reads, self.writes) = (reads, writes) }
 
-    /// Its keys; one that is read and written comes twice.
+    /// The keys of the commit. A key that is both read and written appears twice.
     package var names: [ObjectName] { self.reads.map(\.name) + self.writes.map(\.name) }
 
-    /// About how many bytes it holds.
+    /// The approximate size of the commit in bytes.
     package var bytes: Int {
         var bytes = 0
         for name in self.names { bytes += name.bucket.readableBytes + name.key.readableBytes }
@@ -50,7 +48,7 @@ package struct ClientCommit: Hashable, Sendable {
         return bytes
     }
 
-    /// The gets, puts and deletes that it stands for in permissions and in the audit log.
+    /// The equivalent gets, puts and deletes, for permission checks and the audit log.
     package var parts: [ClientRequest] {
         let id = RequestID(client: 0, sequence: 0)
         let gets = self.reads.map { ClientRequest.get(GetRequest(name: $0.name)) }

@@ -7,23 +7,22 @@ package import NIOCore
 package struct MemberView: Hashable, Sendable {
     /// The member's record, liveness included.
     package var record: MemberRecord
-    /// Slots of the ring the member owns: one a partition and replica.
+    /// The number of partition replicas that the member owns.
     package var ownedSlots: UInt64
 
-    /// Joins the two.
     package init(record: MemberRecord, ownedSlots: UInt64) {
         self.record = record
         self.ownedSlots = ownedSlots
     }
 }
 
-/// What `status` answers: the cluster in the eyes of one node.
+/// The response to `status`: the state of the cluster as one node sees it.
 package struct StatusReport: Hashable, Sendable {
     /// The answering node.
     package var me: NodeID
     /// The cluster's name.
     package var cluster: String
-    /// All members, by node.
+    /// All members, sorted by node.
     package var members: [MemberView]
     /// Partitions of the ring, Q.
     package var partitionCount: UInt32
@@ -33,13 +32,13 @@ package struct StatusReport: Hashable, Sendable {
     package var ringEpoch: UInt64
     /// The stable hash of the placement; equal on all nodes that agree.
     package var ringHash: UInt64
-    /// Objects the answering node holds.
+    /// The number of objects that the answering node stores.
     package var keys: UInt64
     /// Bytes on the answering node's disk.
     package var diskBytes: UInt64
-    /// What the answering node keeps for others.
+    /// The hints that the answering node stores for other nodes.
     package var hints: [Backlog]
-    /// Operational counters of the answering node, by name, sorted.
+    /// The operational counters of the answering node, sorted by name.
     package var counters: [Counter]
 
     /// The cluster ID of the answering node; nil if it has none.
@@ -51,40 +50,44 @@ package struct StatusReport: Hashable, Sendable {
     /// Whether `keys`, `diskBytes` and `hints` are known.
     package var hasDiskFigures: Bool { !self.counters.contains { $0.name == Self.figuresMissing } }
 
-    /// Followed by the cluster ID, a counter that is 1. The ID is in the name because counters become JSON numbers, which many
-    /// readers cannot hold at 64 bits.
+    /// The prefix of a counter whose name ends with the cluster ID and whose value is 1. The ID is in the name because
+    /// counters become JSON numbers, which many readers cannot hold at 64 bits.
     package static let clusterIDPrefix = "cluster_id_"
-    /// The counter that is 1 while another process shows itself under the answering node's identity, and for a minute after.
+    /// The counter that is 1 while another process uses the answering node's identity, and for one minute afterwards.
     package static let identityInUse = "identity_in_use_elsewhere"
-    /// The counters that say how far the node's clock is ahead of the others', or behind, in milliseconds.
+    /// The counter of milliseconds by which the node's clock is ahead of the other clocks.
     package static let clockAhead = "clock_ahead_ms"
-    /// See `clockAhead`.
+    /// The counter of milliseconds by which the node's clock is behind the other clocks.
     package static let clockBehind = "clock_behind_ms"
     /// The counter that is 1 while no majority of the members' clocks has confirmed the node's time.
     package static let clockUnconfirmed = "clock_unconfirmed"
     /// The counter that says how far the reachable clocks are apart, in milliseconds, while the node refuses requests for that reason.
     package static let clockDispute = "clock_dispute_ms"
-    /// Followed by a NodeID, the counter of partitions in which that member has missed writes that no hint covers.
+    /// The prefix of a counter whose name ends with a node ID. It counts the partitions in which that node has missed
+    /// writes that no hint covers.
     package static let missedPartitions = "missed_partitions_"
-    /// The counter that says what the cluster's clocks show, in milliseconds since 1970: what values are dated and live by.
+    /// The counter that holds the cluster time in milliseconds since 1970. Timestamps and expiry are based on this
+    /// time.
     package static let clusterClock = "cluster_clock_ms"
     /// The counter that is present if the node belongs to a region.
     package static let hasRegion = "has_region"
-    /// The counters of what is left on the disk of the answering node, and of its size.
+    /// The counter of free bytes on the answering node's disk.
     package static let diskFree = "disk_free_bytes"
-    /// See `diskFree`.
+    /// The counter that holds the size of the answering node's disk in bytes.
     package static let diskSize = "disk_size_bytes"
-    /// The counter that is not 0 where others than this machine can reach the node: 1 without encryption, 2 without users, 3 without both.
+    /// The counter that is nonzero if other machines can reach an unprotected node: 1 for no encryption, 2 for no
+    /// authentication, 3 for neither.
     package static let openToOthers = "open_to_others"
-    /// The counter that says when the node's certificate ends, in milliseconds since 1970.
+    /// The counter that holds the expiry time of the node's certificate, in milliseconds since 1970.
     package static let certificateEnd = "certificate_expires_ms"
-    /// The counter that says when it or one of its CAs should have been renewed, in the same way.
+    /// The counter that holds when the certificate or one of its CAs was due for renewal, in milliseconds since 1970.
     package static let certificateDue = "certificate_renewal_due_ms"
-    /// The counter that says when that CA ends, if it is one.
+    /// The counter that holds the expiry time of a CA, if it is the CA that is due for renewal.
     package static let authorityEnd = "certificate_authority_expires_ms"
-    /// The counter that says how often renewed files of a certificate could not be used.
+    /// The counter of failed attempts to load renewed certificate files.
     package static let certificateFailures = "certificate_renewals_failed"
-    /// With a NodeID behind it, the counter that says for how many milliseconds the node has held that member dead.
+    /// The prefix of a counter whose name ends with a node ID. It holds how many milliseconds that node has been
+    /// considered dead.
     package static let deadMilliseconds = "dead_milliseconds_"
     /// The counter that is 1 if a degraded node answered without its disk. `keys`, `diskBytes` and `hints` are then unknown.
     package static let figuresMissing = "disk_figures_missing"
@@ -100,27 +103,26 @@ package struct StatusReport: Hashable, Sendable {
     package static let longContextEntries = "long_context_entries"
     /// The token of that context's key. The status is also shown to users who may not see the names of keys.
     package static let longContextToken = "long_context_token"
-    /// The counter that is 1 while the answering node knows of a change of the ring that is not over.
+    /// The counter that is 1 while the answering node knows of a ring change in progress.
     package static let ringChanging = "ring_changing"
     /// The counter of transactions that are prepared at the answering node and not decided.
     package static let transactionsOpen = "transactions_open"
-    /// With a transaction, `_` and a NodeID behind it, the counter that says for how many milliseconds the transaction has waited for that decider.
+    /// The prefix of a counter whose name ends with a transaction ID, `_` and a node ID. It holds how many milliseconds
+    /// the transaction has waited for that decider.
     package static let transactionWaits = "transaction_waits_"
     /// The counter that is 1 while transactions are not atomic because of a member's program or disk format.
     package static let transactionsOff = "transactions_off"
 
-    /// Hints kept for one node.
+    /// The hints that are stored for one node.
     package struct Backlog: Hashable, Sendable {
-        /// Whom they are for.
+        /// The node that the hints are for.
         package var target: NodeID
-        /// How many.
         package var count: UInt64
         /// Bytes of keys and records.
         package var bytes: UInt64
-        /// How long ago the first of them was kept, in milliseconds: no write that the target lacks is older.
+        /// The age of the oldest hint in milliseconds. The target is not missing any older write.
         package var ageMilliseconds: UInt64
 
-        /// Joins the parts.
         package init(target: NodeID, count: UInt64, bytes: UInt64, ageMilliseconds: UInt64) {
             self.target = target
             self.count = count
@@ -133,17 +135,15 @@ package struct StatusReport: Hashable, Sendable {
     package struct Counter: Hashable, Sendable {
         /// Lower-case words joined by underscores.
         package var name: String
-        /// The count since the start.
+        /// The current value. Counts of events start at zero when the node starts.
         package var value: UInt64
 
-        /// Joins the two.
         package init(name: String, value: UInt64) {
             self.name = name
             self.value = value
         }
     }
 
-    /// Joins the parts.
     package init(
         me: NodeID, cluster: String, members: [MemberView], partitionCount: UInt32, replicas: UInt8,
         ringEpoch: UInt64, ringHash: UInt64, keys: UInt64, diskBytes: UInt64, hints: [Backlog] = [],
@@ -163,16 +163,15 @@ package struct StatusReport: Hashable, Sendable {
     }
 }
 
-/// What `locate` answers.
+/// The response to `locate`.
 package struct LocationReport: Hashable, Sendable {
     /// The key's token.
     package var token: Token
-    /// The partition it lies in.
+    /// The partition that contains the token.
     package var partition: UInt32
     /// The primaries, in preference order.
     package var owners: [NodeID]
 
-    /// Joins the parts.
     package init(token: Token, partition: UInt32, owners: [NodeID]) {
         self.token = token
         self.partition = partition
@@ -180,7 +179,7 @@ package struct LocationReport: Hashable, Sendable {
     }
 }
 
-/// Anything a node can answer a client.
+/// A node's response to a client request.
 package enum ClientResponse: Hashable, Sendable {
     /// A put or delete is durable on `acks` distinct nodes, at least `needed`.
     case stored(context: VersionVector, acks: UInt8, needed: UInt8)
@@ -194,8 +193,8 @@ package enum ClientResponse: Hashable, Sendable {
     indirect case location(LocationReport)
     /// The answer to `explain`.
     indirect case explained(ExplainReport)
-    /// The answer to `repair` and `repairCounts`; `isOver` when nothing of it goes on any more. `silent` are nodes that take part and
-    /// cannot be reached.
+    /// The answer to `repair` and `repairCounts`. `isOver` is true if the repair has ended. `silent` lists the
+    /// participating nodes that cannot be reached.
     indirect case repairing(RepairCounts, isOver: Bool, silent: [NodeID])
     /// The answer to `bucketList`, `bucketShow` (one bucket) and `bucketSet` (the one bucket, as it is durable now).
     indirect case buckets(BucketReport)
@@ -217,12 +216,12 @@ package enum ClientResponse: Hashable, Sendable {
     indirect case inquired(ByteBuffer)
     /// The answer to `operate`.
     indirect case operated(KeyOutcome)
-    /// It did not succeed.
+    /// The request failed.
     case failed(Failure)
 }
 
 extension ClientResponse {
-    /// Whether a put that appends to a journal has done nothing, where one of the whole value could succeed.
+    /// Whether an append to a journal had no effect, and a put of the whole value could still succeed.
     package var refusesAppending: Bool {
         switch self {
         case .failed(.unavailable), .failed(.clocksDisagree): true

@@ -2,16 +2,15 @@ package import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// Names one client operation, so that a coordinator that sees it again answers again instead of doing it again.
+/// Identifies one client operation, so that a coordinator can answer a duplicate without executing it again.
 ///
-/// `client` is drawn at random once per client process; `sequence` counts that client's operations.
+/// `client` is chosen at random once for each client process, and `sequence` counts that client's operations.
 package struct RequestID: Hashable, Sendable {
     /// The client, a random number.
     package let client: UInt64
     /// The operation, unique within the client.
     package let sequence: UInt64
 
-    /// Joins the two.
     package init(client: UInt64, sequence: UInt64) {
         self.client = client
         self.sequence = sequence
@@ -20,49 +19,50 @@ package struct RequestID: Hashable, Sendable {
 
 /// How many replicas an operation asks for (the R or W of Dynamo §4.5).
 package enum QuorumSize: Hashable, Sendable {
-    /// The bucket's, else the cluster's default.
+    /// The bucket's default, or else the cluster's.
     case standard
-    /// Any one.
+    /// One replica.
     case one
-    /// More than half of N.
+    /// A majority of the N replicas.
     case quorum
     /// All N.
     case all
-    /// That many, 1 to N; the node refuses anything else.
+    /// The given number of replicas, from 1 to N. Nodes refuse other numbers.
     case count(UInt8)
     /// For PR and PW only: as many as R or W, so that no fallback counts.
     case matching
 }
 
-/// A put on its way in.
+/// A request to store a value.
 package struct PutRequest: Hashable, Sendable {
     /// The operation, for deduplication.
     package var id: RequestID
-    /// What is put.
     package var name: ObjectName
-    /// What the client has seen of it.
+    /// Which existing versions the put replaces.
     package var seen: Seen
     /// The value, at most the node's `valueBytesMax`.
     package var value: ByteBuffer
     /// Content type and user metadata.
     package var metadata: VersionMetadata
-    /// How long the value lives, in milliseconds; nil for as long as the bucket says, else for ever.
+    /// The TTL in milliseconds; nil for the bucket's default. Without a default, the value does not expire.
     package var timeToLiveMilliseconds: UInt64?
-    /// Refuse when the object has a value.
+    /// Whether the put fails if the object already has a value.
     package var ifAbsent: Bool
-    /// Fail with `exists` unless a locked read finds a value, and no write that the given context lacks. The node that
-    /// takes the lock clears it. Since `FormatVersion.openPromises`.
+    /// Whether the put fails with `exists` unless a locked read finds a value whose writes are all covered by the given
+    /// context. The node that takes the lock clears this flag. Since `FormatVersion.openPromises`.
     package var ifUnchanged = false
     /// See `WriteRequest.isDelegable`.
     package var isDelegable = false
     /// W.
     package var writes: QuorumSize
-    /// PW: how many of W must be primaries; `standard` asks for as many as the bucket, else for none.
+    /// PW: how many of the W replicas must be primaries. `standard` means the bucket's PW, or else none.
     package var primaryWrites: QuorumSize
-    /// The date of the version, where a node has read the object for its client first; nil for the coordinator's own.
+    /// The timestamp of the version, if a node has first read the object for its client; nil to let the coordinator
+    /// choose it.
     package var time: HybridTime?
-    /// Whether the put brings back data that a cluster has held. Merges can grow a key beyond the limits for clients, so only
-    /// `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it. Sent from `FormatVersion.safeguards` on.
+    /// Whether the put restores data that a cluster stored before. Merges can grow a key beyond the limits for clients,
+    /// so only `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it. Sent from
+    /// `FormatVersion.safeguards` on.
     package var skipsClientLimits = false
     /// How much of a full disk's reserve it may use.
     package var diskNeed = DiskNeed.addition
@@ -87,17 +87,16 @@ package struct PutRequest: Hashable, Sendable {
     }
 }
 
-/// A delete on its way in: a put of nothing.
+/// A request to delete a key. It is executed as a put without a value.
 package struct DeleteRequest: Hashable, Sendable {
     /// The operation, for deduplication.
     package var id: RequestID
-    /// What is deleted.
     package var name: ObjectName
-    /// What the client has seen of it.
+    /// Which existing versions the delete removes.
     package var seen: Seen
     /// W.
     package var writes: QuorumSize
-    /// PW: how many of W must be primaries; `standard` asks for none.
+    /// PW: how many of the W replicas must be primaries. `standard` requires none.
     package var primaryWrites: QuorumSize
     /// See `WriteRequest.isDelegable`.
     package var isDelegable = false
@@ -115,22 +114,22 @@ package struct DeleteRequest: Hashable, Sendable {
     }
 }
 
-/// A get on its way in.
+/// A request to read a key.
 package struct GetRequest: Hashable, Sendable {
-    /// What is read.
     package var name: ObjectName
     /// R.
     package var reads: QuorumSize
-    /// PR: how many of R must be primaries; `standard` asks for as many as the bucket, else for none.
+    /// PR: how many of the R replicas must be primaries. `standard` means the bucket's PR, or else none.
     package var primaryReads: QuorumSize
-    /// Leave the values out of the answer; contexts, dots and metadata stay.
+    /// Whether to omit the values from the response. Contexts, dots and metadata are still included.
     package var headOnly: Bool
-    /// Hold the object at its owners until whoever asked has written and releases it under this name, so that nobody else changes it in
-    /// between in the same way. Only within a process; never on the wire.
+    /// Locks the object at its owners under this ID until the requester has written it and released the lock. Other
+    /// locking requests cannot change it in between. This field is local to the process, and is never sent on the wire.
     package var lock: RequestID?
-    /// Whether it waits for a lock that somebody else has; if not, it fails with `exists`. Never on the wire either.
+    /// Whether to wait if another request has the lock. Otherwise the get fails with `exists`. Never sent on the wire.
     package var waitsForLock = true
-    /// How much of a journal the reader knows: it is shown what follows, or all of it. Nil for one that knows no journals.
+    /// The part of a journal that the reader already has. The response contains the rest, or the whole journal. Nil if
+    /// the reader does not support journals.
     package var journal: JournalMark?
     /// Whether the answer is the record as it is stored, with its ballots and expired versions. Never on the wire.
     package var isRaw = false
@@ -154,14 +153,14 @@ package struct GetRequest: Hashable, Sendable {
     }
 }
 
-/// A put or a delete. Boxed, as all of `ClientRequest`.
+/// A put or a delete. It is boxed, like all cases of `ClientRequest`.
 package indirect enum WriteRequest: Hashable, Sendable {
     /// Store a version.
     case put(PutRequest)
-    /// Remove what was seen.
+    /// Remove the versions that the client has seen.
     case delete(DeleteRequest)
 
-    /// What the write is known again by.
+    /// The ID by which duplicates of the write are recognized.
     package var id: RequestID {
         switch self {
         case .put(let put): put.id
@@ -169,7 +168,6 @@ package indirect enum WriteRequest: Hashable, Sendable {
         }
     }
 
-    /// The object.
     package var name: ObjectName {
         switch self {
         case .put(let put): put.name
@@ -177,7 +175,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
         }
     }
 
-    /// What the client has seen of it.
+    /// Which existing versions the write replaces.
     package var seen: Seen {
         switch self {
         case .put(let put): put.seen
@@ -185,7 +183,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
         }
     }
 
-    /// The ballot that a node has given it.
+    /// The ballot that a node has assigned to the write.
     package var proposal: WriteProposal? {
         @inline(never) get { if case .put(let put) = self { put.proposal } else { nil } }
     }
@@ -199,7 +197,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
         }
     }
 
-    /// Whether it replaces the value by a string, whatever the value is.
+    /// Whether the write unconditionally replaces the value with a string.
     package var isPlainSet: Bool {
         @inline(never) get {
             guard case .put(let put) = self, case .overwrite = put.seen else { return false }
@@ -220,17 +218,17 @@ package indirect enum WriteRequest: Hashable, Sendable {
     }
 }
 
-/// What operators ask, about the cluster or about one object.
+/// An administrative request about the cluster or about one object.
 package enum AdminRequest: Hashable, Sendable {
-    /// This node's view of the members, and its own figures.
+    /// Returns this node's view of the members, and its own statistics.
     case status
-    /// Where an object lies.
+    /// Returns the token, partition and owners of an object.
     case locate(ObjectName)
     /// What every node knows about an object.
     case explain(ObjectName)
-    /// Start a repair across the cluster; answered at once with its counts.
+    /// Starts a repair across the cluster. It is answered immediately with the initial counts.
     case repair(RepairRequest)
-    /// How far a repair has come, as the node that it was started on knows.
+    /// Returns the progress of a repair that this node coordinates.
     case repairCounts(id: UInt64)
     /// Stop a repair.
     case repairCancel(id: UInt64)
@@ -240,28 +238,29 @@ package enum AdminRequest: Hashable, Sendable {
     case bucketShow(BucketName)
     /// Change properties of one bucket: 1 to `BucketChange.countMax` changes, in order.
     case bucketSet(BucketName, [BucketChange])
-    /// What an operator asks of the ring.
+    /// Reports or changes the ring.
     case ring(RingRequest)
-    /// What this node itself holds of a partition, in the words in which owners compare theirs; only questions that change nothing.
+    /// Queries this node's replica of a partition with an anti-entropy question. Only read-only questions are allowed.
     case compare(partition: UInt32, ExchangeQuestion)
-    /// What was written in the cluster until now. With a date a node asks another one, which answers for itself alone and dates later
-    /// what it writes from then on.
+    /// Returns a `Moment` that covers everything written in the cluster so far. Nodes send it to each other with
+    /// `after`. The receiver then answers only for itself, and gives its future writes later timestamps.
     case moment(after: HybridTime?)
     /// Delete a page of the keys that a bucket had at a moment.
     case clear(ClearRequest)
-    /// About users and permissions.
+    /// Views or changes users, permissions or the access mode.
     case access(AccessRequest)
-    /// Ask as this user from now on. Whoever holds the connection answers; a node that is asked refuses.
+    /// Authenticates the connection as this user. The connection handler answers it, and `Node` refuses it.
     case login(UserName, secret: ByteBuffer)
-    /// Commit a client's transaction. Whoever holds the connection runs it; a node that is asked refuses.
+    /// Commits a client's transaction. The connection handler runs it, and `Node` refuses it.
     case transact(ClientCommit)
-    /// Change a counter or a collection. The executor of the process runs it; a node that is asked refuses.
+    /// Changes a counter or a collection. The executor runs it, and `Node` refuses it.
     case operate(KeyOperationRequest)
-    /// A question to the process, which answers it; a node that is asked refuses.
+    /// A question to the server process. The process answers it, and `Node` refuses it.
     case inquire(Inquiry)
     /// Take a consistent cut for a backup, or read a view of one.
     case cut(CutRequest)
-    /// Let that member answer, for a client that reaches one node only. The request is one that `mayBeRelayed`.
+    /// Relays a request to another member, for a client that can reach only one node. The request must satisfy
+    /// `mayBeRelayed`.
     indirect case relay(NodeID, AdminRequest)
 }
 
@@ -271,14 +270,14 @@ package enum ClientRequest: Hashable, Sendable {
     case write(WriteRequest)
     /// Read an object.
     indirect case get(GetRequest)
-    /// A part of the keys of a bucket, or of the buckets that have keys.
+    /// List one page of the keys of a bucket, or of the buckets that have keys.
     indirect case list(ListRequest)
-    /// Anything else.
+    /// Any other request.
     indirect case admin(AdminRequest)
 
     /// Store a version.
     package static func put(_ put: consuming PutRequest) -> ClientRequest { .write(.put(put)) }
-    /// Remove what was seen.
+    /// Remove the versions that the client has seen.
     package static func delete(_ delete: DeleteRequest) -> ClientRequest { .write(.delete(delete)) }
 
     /// This request with `WriteRequest.isDelegable` set or cleared, if it is a write.
@@ -305,19 +304,19 @@ package enum ClientRequest: Hashable, Sendable {
         }
     }
 
-    /// Whether it brings a value.
+    /// Whether the request stores a value, as opposed to a delete marker.
     package var isPut: Bool { if case .write(.put) = self { !self.metadata.isEnding } else { false } }
-    /// That of a put; `addition` for any other request.
+    /// The disk need of a put; `addition` for any other request.
     package var diskNeed: DiskNeed {
         @inline(never) get { if case .write(.put(let put)) = self { put.diskNeed } else { .addition } }
     }
     /// Whether it appends to a journal.
     package var isAppending: Bool { self.metadata.isAppending }
-    /// That of the value that it brings. Whoever takes the put out to look at it has all of it copied.
+    /// The metadata of a put. Use this accessor instead of pattern matching, which would copy the whole put.
     package var metadata: VersionMetadata {
         @inline(never) get { if case .write(.put(let put)) = self { put.metadata } else { .none } }
     }
-    /// Bytes of the value that it brings.
+    /// The size of the values in the request, in bytes.
     package var valueBytes: Int {
         switch self {
         case .write(.put(let put)): put.value.readableBytes

@@ -1,7 +1,7 @@
 package import GyreBase
 
 /// What one node knows of another node's wall clock. A node that has just started learns from these what the clocks of
-/// unreachable members show. Pure value.
+/// unreachable members show.
 package struct ClockReading: Hashable, Sendable {
     /// The node that has the clock.
     package let node: NodeID
@@ -10,7 +10,6 @@ package struct ClockReading: Hashable, Sendable {
     /// How long ago that node last reported its clock.
     package let ageMilliseconds: UInt64
 
-    /// Creates a reading.
     package init(node: NodeID, wall: WallTime, ageMilliseconds: UInt64) {
         self.node = node
         self.wall = wall

@@ -2,10 +2,10 @@ package import GyreBase
 package import GyreCausality
 import NIOCore
 
-/// A causal context as clients outside see it: opaque, bound to one key by a checksum that is seeded with the key's token, so that
-/// a context of another key, or a damaged one, is refused instead of hiding somebody's write. Pure value.
+/// A causal context in the opaque form that clients see. Its checksum is seeded with the key's token. A corrupt
+/// context, or a context of another key, is therefore refused and cannot hide another client's write.
 package struct ContextToken: Hashable, Sendable {
-    /// The longest text that is read.
+    /// The maximum length in bytes that `init(text:)` accepts.
     package static let textBytesMax = 32_768
     private static let checksumBytes = 8
 
@@ -21,23 +21,25 @@ package struct ContextToken: Hashable, Sendable {
         self.bytes = writer.finish()
     }
 
-    /// Reads what `text` or `base64` wrote; nil for anything that is no context's text. Whether it belongs to a key shows when it is used.
+    /// Parses `text` or `base64`. Returns nil if the text is invalid. Whether it belongs to a key is checked when it is
+    /// used.
     package init?(text: String) {
         guard text.utf8.count <= Self.textBytesMax, let bytes = Base64.decode(text), bytes.count > Self.checksumBytes
         else { return nil }
         self.bytes = ByteBuffer(bytes: bytes)
     }
 
-    /// Letters, digits, `-` and `_`: fits a header, a URL and a command line. Nodes of 8569ea5 read no other form.
+    /// The token as letters, digits, `-` and `_`, which is safe in headers, URLs and command lines. Nodes built from
+    /// commit 8569ea5 accept only this form.
     package var text: String { Base64.encode(self.bytes, Base64.safeAlphabet) }
 
-    /// The same in the alphabet that clients of Riak decode, with padding.
+    /// The token in standard, padded Base64, which Riak clients expect.
     package var base64: String {
         let text = Base64.encode(self.bytes, Base64.alphabet)
         return text + String(repeating: "=", count: (4 - text.utf8.count % 4) % 4)
     }
 
-    /// What the context covers; nil when it belongs to another key or was damaged.
+    /// Returns the version vector, or nil if the token is corrupt or belongs to another key.
     package func vector(for name: ObjectName) -> VersionVector? {
         var rest = ByteReader(self.bytes)
         let checksum = try? rest.readFixed(as: UInt64.self)
@@ -50,9 +52,9 @@ package struct ContextToken: Hashable, Sendable {
 
 /// Base64 (RFC 4648) in its two alphabets.
 enum Base64 {
-    /// That of §4.
+    /// The standard alphabet (§4).
     static let alphabet = Self.letters + Array("+/".utf8)
-    /// That of §5, for URLs and file names.
+    /// The alphabet for URLs and file names (§5).
     static let safeAlphabet = Self.letters + Array("-_".utf8)
     private static let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 
@@ -74,7 +76,8 @@ enum Base64 {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// The bytes of `text` in either alphabet, with padding or without; nil for any other character, and for bits that stand for nothing.
+    /// Decodes `text` in either alphabet, with or without padding. Returns nil for an invalid character or invalid
+    /// trailing bits.
     static func decode(_ text: String) -> [UInt8]? {
         var text = Substring(text).utf8
         if text.count % 4 == 0 { for _ in 0..<2 where text.last == UInt8(ascii: "=") { text.removeLast() } }

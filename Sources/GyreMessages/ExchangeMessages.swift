@@ -3,12 +3,10 @@ package import NIOCore
 
 /// An object and the digest of its record.
 package struct NamedDigest: Hashable, Sendable {
-    /// The object.
     package let name: ObjectName
     /// The digest of its canonical record.
     package let digest: UInt64
 
-    /// Joins the two.
     package init(name: ObjectName, digest: UInt64) {
         self.name = name
         self.digest = digest
@@ -17,41 +15,41 @@ package struct NamedDigest: Hashable, Sendable {
 
 /// An object and its record.
 package struct NamedRecord: Hashable, Sendable {
-    /// The object.
     package let name: ObjectName
-    /// Its canonical record; empty when there is none, or none that can be read.
+    /// The canonical record; empty if it is missing or unreadable.
     package let record: ByteBuffer
 
-    /// Joins the two.
     package init(name: ObjectName, record: ByteBuffer) {
         self.name = name
         self.record = record
     }
 
-    /// Bytes of name and record, for limits.
+    /// The size of the name and the record in bytes, as counted against limits.
     package var bytes: Int { self.name.bucket.readableBytes + self.name.key.readableBytes + self.record.readableBytes }
 }
 
 /// What the initiator of an exchange asks another owner of a partition (anti-entropy, Dynamo §4.7).
 package enum ExchangeQuestion: Hashable, Sendable {
-    /// The most objects in one question or answer.
+    /// The maximum number of objects in one question or answer.
     package static let objectsMax = 512
 
-    /// Is this your root?
+    /// Asks whether the receiver's Merkle tree has this root hash.
     case root(UInt64)
-    /// The same, answered when the current locks of strict keys have ended. Since `FormatVersion.openPromises`.
+    /// Like `root`, but answered only after the current locks of strict keys have ended. Since
+    /// `FormatVersion.openPromises`.
     case gatedRoot(UInt64)
-    /// Your leaves under the inners whose bits are set.
+    /// Requests the leaves below the inner nodes whose bits are set in `mask`.
     case leaves(mask: UInt32)
-    /// Your objects with tokens in `first...last` that come after a name, in storage order, a page of them.
+    /// Requests the next page of names and digests with tokens in `first...last`, in storage order, starting after
+    /// `after`.
     case keys(first: Token, last: Token, after: ObjectName?)
-    /// The records of these objects.
+    /// Requests the records of these objects.
     case records([ObjectName])
-    /// Merge these records and say when that is durable.
+    /// Asks the receiver to merge these records and to answer when they are durable.
     case merge([NamedRecord])
-    /// Build this leaf anew: it differs although no object in it does. Not answered.
+    /// Asks the receiver to rebuild this leaf, because its hash differs although its objects are equal. Not answered.
     case suspect(leaf: UInt16)
-    /// As `keys`, but with the records: whoever asks holds next to nothing there.
+    /// Like `keys`, but requests whole records, because the sender has almost nothing in the range.
     case objects(first: Token, last: Token, after: ObjectName?)
 }
 
@@ -59,35 +57,35 @@ package enum ExchangeQuestion: Hashable, Sendable {
 package enum ExchangeAnswer: Hashable, Sendable {
     /// The roots are equal.
     case same
-    /// The roots differ; the 32 inners.
+    /// The roots differ. The payload has the hashes of the 32 inner nodes.
     case inners([UInt64])
     /// The tree is not built yet.
     case notReady
-    /// 32 leaves for each inner that was asked for, in order.
+    /// The 32 leaves of each requested inner node, in order.
     case leaves([UInt64])
-    /// A page of objects, and whether nothing in the range comes after it.
+    /// A page of names and digests, and whether it is the last page of the range.
     case keys([NamedDigest], isComplete: Bool)
-    /// Records, in the order they were asked for; those at the end may be missing when they were too many bytes.
+    /// The records in the requested order. The list is truncated if it would be too large.
     case records([NamedRecord])
-    /// All are durable; how many of them changed what was held.
+    /// All records are durable. `count` is the number that changed the stored data.
     case merged(count: UInt32)
     /// As `merged`, but some of the records could not be merged and are not on the disk.
     case mergedInPart(count: UInt32)
     /// A limit was reached; try later.
     case overloaded
-    /// A page of objects, and whether nothing in the range comes after it.
+    /// A page of records, and whether it is the last page of the range.
     case objects([NamedRecord], isComplete: Bool)
 }
 
-/// What `gyre repair` wants.
+/// The options of `gyre repair`.
 package struct RepairRequest: Hashable, Sendable {
-    /// The repair, drawn at random by the client that starts it.
+    /// The ID of the repair, chosen at random by the client that starts it.
     package var id: UInt64
-    /// Only this partition.
+    /// Limits the repair to this partition.
     package var partition: UInt32?
     /// Only objects of this bucket are repaired.
     package var bucket: ByteBuffer?
-    /// Only comparisons that this node takes part in.
+    /// Limits the repair to comparisons that involve this node.
     package var node: NodeID?
     /// Compare and count, but change nothing.
     package var isDry: Bool
@@ -104,28 +102,27 @@ package struct RepairRequest: Hashable, Sendable {
     }
 }
 
-/// How far one node's part of a repair has come, or all parts together.
+/// The progress of one node's part of a repair, or of all parts together.
 package struct RepairCounts: Hashable, Sendable {
-    /// Comparisons of one partition between two owners that are to be done.
+    /// The number of planned comparisons. Each covers one partition on two owners.
     package var planned: UInt64 = 0
-    /// Comparisons done.
+    /// The number of completed comparisons.
     package var compared: UInt64 = 0
-    /// Those among them in which nothing differed.
+    /// The number of completed comparisons that found no difference.
     package var inSync: UInt64 = 0
     /// Comparisons that could not be done, because an owner could not be reached or failed.
     package var failed: UInt64 = 0
     /// Objects that differed.
     package var keysDiffering: UInt64 = 0
-    /// Objects made equal.
+    /// The number of objects that were repaired.
     package var keysRepaired: UInt64 = 0
-    /// Bytes sent for it, both directions.
+    /// The number of bytes that the repair has sent in both directions.
     package var bytesSent: UInt64 = 0
-    /// A sum over the roots of all partitions before and after; equal numbers on two nodes mean equal data.
+    /// The sum of the Merkle roots of all partitions before the repair. Equal sums on two nodes mean equal data.
     package var rootsBefore: UInt64 = 0
-    /// As `rootsBefore`, now.
+    /// The current sum of the Merkle roots of all partitions.
     package var rootsAfter: UInt64 = 0
 
-    /// Nothing yet.
     package init() {}
 
     /// Whether nothing is left to do.
@@ -142,7 +139,7 @@ package struct RepairCounts: Hashable, Sendable {
         self.rootsAfter &+= other.rootsAfter
     }
 
-    /// Adds what was found and done, without the comparisons that did it.
+    /// Adds to the counts of keys and bytes, without changing the counts of comparisons.
     package mutating func add(differing: UInt64, repaired: UInt64, bytes: UInt64) {
         self.keysDiffering &+= differing
         self.keysRepaired &+= repaired
@@ -152,11 +149,11 @@ package struct RepairCounts: Hashable, Sendable {
 
 /// What nodes tell each other about a repair.
 package enum RepairMessage: Hashable, Sendable {
-    /// Do your part; `counts` answers, now and then and at the end.
+    /// Asks the receiver to run its part of the repair. It sends `counts` periodically and when it finishes.
     case start(RepairRequest)
-    /// How far the sender's part has come.
+    /// The progress of the sender's part.
     case counts(id: UInt64, RepairCounts, isOver: Bool)
-    /// Stop.
+    /// Cancels the repair.
     case cancel(id: UInt64)
     /// `owner` has missed a write in a partition that the sender does not own, and no hint covers it. The receiver is to compare
     /// the partition with `owner`. Not answered; since `FormatVersion.safeguards`.
@@ -173,12 +170,11 @@ package struct Inspection: Hashable, Sendable {
     package var bytes: UInt64
     /// Whether the record cannot be read.
     package var isCorrupt: Bool
-    /// The owners for which hints about the object are kept there.
+    /// The owners for which this node stores hints about the object.
     package var hintsFor: [NodeID]
     /// The sum of the leaf that the object belongs to; nil when the tree is not built.
     package var leaf: UInt64?
 
-    /// Nothing known.
     package init() {
         self.heads = ByteBuffer()
         self.digest = 0
@@ -189,18 +185,16 @@ package struct Inspection: Hashable, Sendable {
     }
 }
 
-/// What `explain` answers: an object on every node that has something to do with it.
+/// The response to `explain`: the state of an object on every node that is involved with it.
 package struct ExplainReport: Hashable, Sendable {
-    /// One node.
+    /// The state of the object on one node.
     package struct Entry: Hashable, Sendable {
-        /// Which node.
         package let node: NodeID
-        /// Its place among the owners, from 0; nil for a node that only keeps hints.
+        /// The node's index among the owners, from 0; nil for a node that only stores hints.
         package let place: UInt8?
-        /// What it knows; nil when it did not answer.
+        /// The node's answer; nil if it did not answer.
         package let inspection: Inspection?
 
-        /// Joins the parts.
         package init(node: NodeID, place: UInt8?, inspection: Inspection?) {
             self.node = node
             self.place = place
@@ -210,16 +204,14 @@ package struct ExplainReport: Hashable, Sendable {
 
     /// The key's token.
     package var token: Token
-    /// Its partition.
     package var partition: UInt32
-    /// Its leaf in the tree of the partition.
+    /// The key's leaf in the Merkle tree of its partition.
     package var leaf: UInt16
     /// Owners in order of preference, then nodes that keep hints.
     package var entries: [Entry]
-    /// Whom a read with the default R would ask, in order.
+    /// The nodes that a read with the default R would query, in order.
     package var readers: [NodeID]
 
-    /// Joins the parts.
     package init(token: Token, partition: UInt32, leaf: UInt16, entries: [Entry], readers: [NodeID]) {
         self.token = token
         self.partition = partition

@@ -5,7 +5,7 @@
 package enum Failure: Error, Hashable, Sendable {
     /// Too few replicas could be reached; the operation had no effect that the coordinator knows of.
     case unavailable(needed: UInt8, got: UInt8)
-    /// Some replicas took the write, but fewer than W. It may yet take effect.
+    /// Fewer than W replicas acknowledged the write. It may still take effect.
     case unknown(needed: UInt8, got: UInt8)
     /// A limit of the node was reached; try again later.
     case overloaded
@@ -13,11 +13,11 @@ package enum Failure: Error, Hashable, Sendable {
     case tooLarge(limit: UInt64)
     /// The deadline passed; a write may yet take effect.
     case timeout
-    /// The request is invalid. The reason is for people, and no code may depend on it.
+    /// The request is invalid. The reason is human-readable, and no code may depend on it.
     case badRequest(String)
     /// The node is not (yet) a normal member of the cluster.
     case notMember
-    /// The user may not do this. The reason is for people.
+    /// The user lacks permission. The reason is human-readable.
     case denied(String)
     /// The disks of all reachable owners are full, except for their reserve. Nothing was changed.
     case diskFull

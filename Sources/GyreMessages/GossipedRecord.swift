@@ -1,25 +1,25 @@
 package import GyreBase
 
-/// A record that every node of the cluster keeps, known by its name: the properties of a bucket, a user.
+/// A named record that every node of the cluster stores, such as the properties of a bucket or a user.
 ///
-/// A record is never removed, as an older one could then come back.
+/// A record is never removed, because an older version could then come back.
 package protocol GossipedRecord: Hashable, Sendable {
-    /// What tells the records of one table apart, and orders them.
+    /// The key that identifies and orders the records of one table.
     associatedtype Name: Hashable, Comparable, Sendable
 
-    /// The most records in a table and in a message; merges may pass the limit of what can be added, never this.
+    /// The hard limit on records in a table or a message. Merges may exceed the lower limit for new records, but never
+    /// this one.
     static var countMax: Int { get }
-    /// The fewest bytes of an encoded record.
+    /// The minimum size of an encoded record.
     static var encodedBytesMin: Int { get }
-    /// What is wrong with records that are not sorted by name, each name once.
+    /// The error for records that are not sorted by name or have duplicate names.
     static var disorder: DecodeError { get }
 
-    /// What the record is about.
     var name: Name { get }
 
-    /// What two records of one name say together. Commutative, associative and idempotent.
+    /// Merges two records with the same name. The merge must be commutative, associative and idempotent.
     func merged(with other: Self) -> Self
-    /// Appends the one form that the record has, on the wire and on disk.
+    /// Appends the canonical encoding, which is used on the wire and on disk.
     func encode(into buffer: inout ByteWriter)
     /// Reads what `encode` wrote.
     init(decoding buffer: inout ByteReader) throws(DecodeError)
@@ -35,7 +35,7 @@ extension GossipedRecord {
         for record in records { record.encode(into: &buffer) }
     }
 
-    /// Reads what `encode(_:into:)` wrote; refuses records out of order and two of one name.
+    /// Reads what `encode(_:into:)` wrote. Throws if the records are not sorted or have duplicate names.
     package static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [Self] {
         let count = try buffer.readVarint()
         guard count <= UInt64(Self.countMax) else {
@@ -53,10 +53,11 @@ extension GossipedRecord {
     }
 }
 
-/// What nodes tell each other about records that all of them keep; safe to lose, repeat and reorder.
+/// A message that replicates a table of gossiped records. It is safe to lose, repeat and reorder.
 package enum GossipMessage<Record: GossipedRecord>: Hashable, Sendable {
-    /// The hash of all I know; answer with all you know if yours differs.
+    /// The hash of the sender's table. If the receiver's hash differs, it answers with its whole table.
     case digest(UInt64)
-    /// Take these in; with `wantsRest`, they are all I know: answer with all you know if that is something else.
+    /// Records to merge. With `wantsRest`, they are the sender's whole table, and the receiver answers with its own if
+    /// that differs.
     case records([Record], wantsRest: Bool)
 }

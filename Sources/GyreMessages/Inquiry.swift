@@ -1,24 +1,23 @@
 package import NIOCore
 
-/// A question to the process around a node, which the node itself does not look into. `GyreInquiries` has the bodies. Pure value.
+/// A question to the server process that hosts a node. Its body is opaque here, and is defined in `GyreInquiries`.
 package struct Inquiry: Hashable, Sendable {
-    /// What it is about. On the wire; never renumber. A number and not an enum, so that a topic of a later version gets an answer.
+    /// The subject of an inquiry. On the wire; never renumber. It is not an enum, so that an unknown, newer topic can
+    /// still be answered.
     package struct Topic: Hashable, Sendable {
-        /// The number.
         package let rawValue: UInt8
 
-        /// Wraps a number.
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// Keys and bytes of each bucket.
         package static let usage = Self(rawValue: 1)
-        /// The keys that take the most room.
+        /// The largest keys.
         package static let largestKeys = Self(rawValue: 2)
-        /// The keys that are asked for most.
+        /// The most frequently requested keys.
         package static let hotKeys = Self(rawValue: 3)
-        /// Who is connected.
+        /// The open client connections.
         package static let connections = Self(rawValue: 4)
-        /// The work in the background.
+        /// The background jobs.
         package static let jobs = Self(rawValue: 5)
         /// A backup has ended.
         package static let backupEnded = Self(rawValue: 6)
@@ -26,11 +25,11 @@ package struct Inquiry: Hashable, Sendable {
         package static let settings = Self(rawValue: 7)
         /// Change settings until the next start.
         package static let changeSettings = Self(rawValue: 8)
-        /// What a bug report needs.
+        /// The diagnostics for a bug report.
         package static let report = Self(rawValue: 9)
         /// Which nodes cannot be reached, and why.
         package static let links = Self(rawValue: 10)
-        /// What a node without a cluster waits for.
+        /// What a node that has not yet formed or joined a cluster is waiting for.
         package static let founding = Self(rawValue: 11)
         /// All users with the hashes of their secrets, for a backup.
         package static let userTable = Self(rawValue: 20)
@@ -59,7 +58,8 @@ package struct Inquiry: Hashable, Sendable {
         /// Two nodes merge their records of backups.
         package static let backupExchange = Self(rawValue: 30)
 
-        /// What whoever asks must be allowed. Keys, clients and settings of all buckets are for administrators.
+        /// The permission that this topic requires. Keys, clients and settings of all buckets are visible only to
+        /// administrators.
         package var accessNeed: AccessNeed {
             switch self {
             case .links, .founding, .regions, .backups: .status
@@ -70,7 +70,7 @@ package struct Inquiry: Hashable, Sendable {
             }
         }
 
-        /// What the audit log calls it.
+        /// The name of the topic in the audit log.
         package var name: String {
             switch self {
             case .usage: "usage"
@@ -99,12 +99,10 @@ package struct Inquiry: Hashable, Sendable {
     /// The longest answer, in bytes.
     package static let answerBytesMax = 15 << 20
 
-    /// What it is about.
     package var topic: Topic
     /// JSON.
     package var body: ByteBuffer
 
-    /// Joins the two.
     package init(topic: Topic, body: ByteBuffer) {
         self.topic = topic
         self.body = body
@@ -112,7 +110,8 @@ package struct Inquiry: Hashable, Sendable {
 }
 
 extension AdminRequest {
-    /// Whether a node asks another one for it on behalf of a client: what one certain node alone can answer.
+    /// Whether a node may relay this request to another node for a client. Only requests about one specific node are
+    /// relayed.
     package var mayBeRelayed: Bool {
         switch self {
         case .status, .compare, .cut, .inquire, .ring, .repair, .repairCounts, .repairCancel: true
@@ -122,7 +121,7 @@ extension AdminRequest {
 }
 
 extension ClientRequest {
-    /// What is asked, whichever node is to answer.
+    /// The request without its `relay` wrapper, if it has one.
     package var unrelayed: ClientRequest {
         if case .admin(.relay(_, let request)) = self { .admin(request) } else { self }
     }

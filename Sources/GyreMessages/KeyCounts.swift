@@ -1,44 +1,43 @@
 package import GyreBase
 package import NIOCore
 
-/// How many keys of one bucket a node has in each partition that it owns: its answer to the inquiry `keyCounts`, whose body is the
-/// bucket's name. Pure value.
+/// The number of keys of one bucket in each partition that a node owns. This is the answer to the `keyCounts` inquiry,
+/// whose body is the name of the bucket.
 package struct KeyCounts: Hashable, Sendable {
-    /// What it has in one partition.
+    /// The keys in one partition.
     package struct Count: Hashable, Sendable {
-        /// The keys that a read would find.
+        /// The number of keys that a read would find.
         package let keys: Int
-        /// The sum of their tokens, in which owners with other keys differ.
+        /// The sum of the keys' tokens, which reveals whether two owners have different keys.
         package let mark: UInt64
 
-        /// Joins the two.
         package init(keys: Int, mark: UInt64) { (self.keys, self.mark) = (keys, mark) }
     }
 
     private static let partitionsMax = 65_536
     private static let ownersMax = 1_024
 
-    /// The hash of the ring by which it reads.
+    /// The hash of the ring that the node uses for reads.
     package let ring: UInt64
     /// R of the bucket.
     package let needed: Int
-    /// The other owners that it can reach.
+    /// The other owners that the node can reach.
     package let owners: [NodeID]
-    /// By partition; nil where it is no owner, or cannot say.
+    /// One entry for each partition; nil if the node does not own the partition or cannot count it.
     package let counts: [Count?]
 
-    /// Joins the parts.
     package init(ring: UInt64, needed: Int, owners: [NodeID], counts: [Count?]) {
         (self.ring, self.needed, self.owners, self.counts) = (ring, needed, owners, counts)
     }
 
-    /// What asks for it.
+    /// The request for the key counts of `bucket`.
     package static func request(for bucket: ByteBuffer) -> AdminRequest {
         .inquire(Inquiry(topic: .keyCounts, body: bucket))
     }
 
-    /// Ring (8), R (1), varint count of owners (8 each), varint Q, and for each partition a varint: 0 for none, or one more than its keys,
-    /// followed by the mark (8) if there are any.
+    /// The encoding: ring (8 bytes), R (1), a varint count of owners, the owners (8 each), and varint Q. Each partition
+    /// then has a varint that is 0 for nil, or else its key count plus one. If the partition has keys, its mark (8)
+    /// follows.
     package var encoded: ByteBuffer {
         var writer = ByteWriter(capacity: 32 + 8 * self.owners.count + 11 * self.counts.count)
         writer.writeInteger(self.ring)
@@ -53,7 +52,7 @@ package struct KeyCounts: Hashable, Sendable {
         return writer.finish()
     }
 
-    /// Reads what `encoded` is.
+    /// Decodes `encoded`.
     package init(encoded: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(encoded)
         let (ring, needed) = (try reader.readFixed(as: UInt64.self), try reader.readFixed(as: UInt8.self))
@@ -63,7 +62,7 @@ package struct KeyCounts: Hashable, Sendable {
         }
         var counts: [Count?] = []
         for _ in 0..<(try reader.readNumber(below: Self.partitionsMax + 1)) {
-            // So that the sum over all partitions fits.
+            // The limit prevents the sum over all partitions from overflowing.
             let keys = try reader.readNumber(below: 1 << 46) - 1
             let mark = keys > 0 ? try reader.readFixed(as: UInt64.self) : 0
             counts.append(keys < 0 ? nil : Count(keys: keys, mark: mark))
@@ -77,7 +76,7 @@ package struct KeyCounts: Hashable, Sendable {
 }
 
 extension ByteReader {
-    /// Reads a varint, and refuses one from `end` on.
+    /// Reads a varint. Throws unless it is less than `end`.
     package mutating func readNumber(below end: Int) throws(DecodeError) -> Int {
         let number = try self.readVarint()
         guard number < UInt64(end) else { throw .tooMany(count: number, countMax: UInt64(end - 1)) }

@@ -2,9 +2,10 @@ package import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// A change of a counter or a collection that HTTP, the command line or the Swift client asks for. Pure value.
+/// A change to a counter or a collection, requested through HTTP, the command line or the Swift client.
 ///
-/// It says what to change and not what to store, so the node that receives it judges every expiry by the cluster's time.
+/// It describes the change instead of the new value, so that the receiving node can check every expiry against the
+/// cluster time.
 package enum KeyOperation: Hashable, Sendable {
     /// Adds to a counter.
     case increment(by: Int64)
@@ -12,21 +13,19 @@ package enum KeyOperation: Hashable, Sendable {
     case change(CollectionChange)
 }
 
-/// Edits of one collection, which are applied in order, either all or none. Pure value.
+/// Edits of one collection, which are applied in order, either all or none.
 package struct CollectionChange: Hashable, Sendable {
-    /// The most edits in one change.
+    /// The maximum number of edits in one change.
     package static let editsMax = Collection.bytesMax / MemberEdit.overheadBytes
 
     /// The type that the key must have if it exists; nil accepts every type that the edits fit.
     package var kind: Collection.Kind?
-    /// The edits.
     package var edits: [MemberEdit]
     /// In a set, a hash or a sorted set, only members whose writes this context covers are removed; nil removes any member.
     package var seen: VersionVector?
     /// Whether the reply lists the members after the change.
     package var returnsMembers: Bool
 
-    /// Joins the parts.
     package init(
         kind: Collection.Kind? = nil, edits: [MemberEdit], seen: VersionVector? = nil, returnsMembers: Bool = false
     ) {
@@ -37,9 +36,9 @@ package struct CollectionChange: Hashable, Sendable {
     }
 }
 
-/// One step of a `CollectionChange`. Pure value.
+/// One step of a `CollectionChange`.
 package enum MemberEdit: Hashable, Sendable {
-    /// What an edit counts as in limits, besides its name and value.
+    /// The size that an edit adds to its name and value when it is counted against limits.
     package static let overheadBytes = 16
 
     /// Adds a member to a set.
@@ -57,7 +56,7 @@ package enum MemberEdit: Hashable, Sendable {
     /// Removes the fields of a hash that begin with these bytes and existed before the change.
     case removeFields(prefix: ByteBuffer)
 
-    /// The type of collection that it fits; nil for any.
+    /// The type of collection to which the edit applies; nil for any type.
     package var kind: Collection.Kind? {
         switch self {
         case .add: .set
@@ -68,7 +67,7 @@ package enum MemberEdit: Hashable, Sendable {
         }
     }
 
-    /// What it counts as in limits.
+    /// The size of the edit, as counted against limits.
     package var bytes: Int {
         switch self {
         case .put(let field, let value, _): Self.overheadBytes + field.readableBytes + value.readableBytes
@@ -79,14 +78,12 @@ package enum MemberEdit: Hashable, Sendable {
     }
 }
 
-/// A `KeyOperation` with its key and the quorums of its read and its write. Pure value.
+/// A `KeyOperation` with its key and the quorums of its read and its write.
 ///
 /// A node does not recognize a request that it receives twice. A client may send it again only after a reply which says that
 /// nothing was changed.
 package struct KeyOperationRequest: Hashable, Sendable {
-    /// The key.
     package var name: ObjectName
-    /// What is done with the key.
     package var operation: KeyOperation
     /// R.
     package var reads = QuorumSize.standard
@@ -107,7 +104,7 @@ package struct KeyOperationRequest: Hashable, Sendable {
         self.operation = operation
     }
 
-    /// About how many bytes it holds.
+    /// The approximate size of the request in bytes.
     package var bytes: Int {
         guard case .change(let change) = self.operation else { return 0 }
         return change.edits.reduce(0) { $0 + $1.bytes }
@@ -118,7 +115,7 @@ package struct KeyOperationRequest: Hashable, Sendable {
         if case .change(let change) = self.operation { change.returnsMembers } else { false }
     }
 
-    /// The get and the put that it stands for in permissions and in the audit log.
+    /// The equivalent get and put, for permission checks and the audit log.
     package var parts: [ClientRequest] {
         let put = PutRequest(
             id: RequestID(client: 0, sequence: 0), name: self.name, seen: .overwrite, value: ByteBuffer())
@@ -126,7 +123,7 @@ package struct KeyOperationRequest: Hashable, Sendable {
     }
 }
 
-/// The reply to a `KeyOperationRequest`, unless that is a `Failure`. Pure value.
+/// The reply to a `KeyOperationRequest`, unless that is a `Failure`.
 package enum KeyOutcome: Hashable, Sendable {
     /// The increment is stored. `sum` is the number that was read, plus the increment.
     case incremented(sum: Int64)
@@ -136,7 +133,7 @@ package enum KeyOutcome: Hashable, Sendable {
     case readTimedOut
 }
 
-/// The members that a collection shows at one moment. Pure value.
+/// The visible members of a collection at one moment.
 package struct MemberListing: Hashable, Sendable {
     /// One member.
     package struct Member: Hashable, Sendable {
@@ -147,7 +144,6 @@ package struct MemberListing: Hashable, Sendable {
         /// Whether it is a field of a hash that was incremented.
         package let isNumber: Bool
 
-        /// Joins the parts.
         package init(name: ByteBuffer, value: ByteBuffer, isNumber: Bool) {
             self.name = name
             self.value = value
@@ -157,10 +153,9 @@ package struct MemberListing: Hashable, Sendable {
 
     /// The type of the collection.
     package let kind: Collection.Kind
-    /// In the order of the list, or else of the bytes of the names.
+    /// A list keeps its order. Other collections are sorted bytewise by name.
     package let members: [Member]
 
-    /// Joins the two.
     package init(kind: Collection.Kind, members: [Member]) {
         self.kind = kind
         self.members = members

@@ -2,27 +2,29 @@ package import GyreBase
 package import GyreMembership
 package import GyreRing
 
-/// The partitions that no node is known to have once some are gone for good. An owner that is down, or is still filling a lost disk, is no
-/// proof of a copy. Pure value.
+/// The partitions that would have no known copy after some nodes are permanently removed. An owner that is down or is
+/// still rebuilding a lost disk does not count as a copy.
 package struct LastCopies: Hashable, Sendable {
-    /// How many; never 0.
+    /// The number of such partitions, which is never 0.
     package let partitions: Int
     private let partitionCount: Int
-    /// The names of those that go and own some of them.
+    /// The names of the departing nodes that own some of these partitions.
     private let going: [String]
-    /// The names of their other owners that are down, and may bring some back.
+    /// The names of the other owners of these partitions that are down. They may still have some of the data.
     private let down: [String]
 
-    /// What goes with `gone`; nil where every partition of theirs has another owner that is up and whole.
+    /// Finds the partitions that are lost with `gone`. Returns nil if each has a complete copy on another running
+    /// owner.
     ///
     /// - Parameters:
-    ///   - base: the owners of today.
-    ///   - next: the owners after the change of `state`; one of them counts once it has said that it holds what it gains.
+    ///   - base: the current owners.
+    ///   - next: the owners after the change in `state`. A future owner counts once it has reported that it has fetched
+    ///     its partitions.
     package init?(
         of gone: [NodeID], base: Ring, next: Ring?, state: RingState, members: [MemberRecord], isUp: (NodeID) -> Bool
     ) {
         let replicas = ReplicaHolders(base: base, next: next, state: state, members: members)
-        // A substitute that is still rebuilding lacks the data of the disk before it.
+        // A substitute that is still rebuilding lacks the data of the disk that it replaces.
         let places = gone + gone.map { replicas.acting(for: $0) }.filter { replicas.isRebuilding($0) }
         // A removed owner may never have copied a partition from the leaving node that it displaced.
         let leavers = members.filter { $0.state == .leaving && gone.contains($0.node) }.map(\.node)
@@ -49,13 +51,13 @@ package struct LastCopies: Hashable, Sendable {
         }.map(\.name).sorted()
     }
 
-    /// Keys are spread evenly, so the share of partitions is that of keys.
+    /// The amount of lost data. Keys are spread evenly, so the fraction of keys equals the fraction of partitions.
     private var amount: String {
         let percent = max(1, (self.partitions * 100 + self.partitionCount / 2) / self.partitionCount)
         return "\(self.partitions) of \(self.partitionCount) partitions (about \(percent)% of all keys)"
     }
 
-    /// Why nothing was done, with the `command` that does it all the same once it has `--force`.
+    /// The message that refuses the operation, and suggests running `command` with `--force`.
     package func refusal(of command: String) -> String {
         let names = self.going + self.down
         let (have, start) = names.count == 1 ? ("has the last copy", "it") : ("have the last copies", "them")
@@ -63,7 +65,7 @@ package struct LastCopies: Hashable, Sendable {
             + "To discard them, run: \(command) --force"
     }
 
-    /// What it has cost to go on.
+    /// The message that reports the loss after a forced operation.
     package var outcome: String {
         "\(self.amount) \(self.partitions == 1 ? "is" : "are") lost"
             + (self.down.isEmpty

@@ -1,26 +1,27 @@
 package import GyreBase
 package import NIOCore
 
-/// How far a listing has come: the first group of tokens that it has not shown. Pure value.
+/// The position of a listing: the first group of tokens that it has not returned.
 ///
-/// Objects are listed in the order of their tokens, and the tokens that share their upper 53 bits are never parted between two
-/// pages. A position therefore needs 53 bits, which every client's numbers hold exactly, Redis's `SCAN` and JavaScript included,
-/// and it means the same on every node and at any time: whatever is written meanwhile, it lies before or after the position.
+/// Objects are listed in token order. Tokens that share their upper 53 bits form a group, which is never split between
+/// pages. A position therefore needs only 53 bits, which the numbers of every client represent exactly, including
+/// JavaScript and Redis `SCAN` cursors. A position has the same meaning on every node and at any time, because every
+/// key lies either before or after it.
 package struct ListPosition: Hashable, Comparable, Sendable {
     private static let shift: UInt64 = 11
 
-    /// How many positions there are.
+    /// The number of possible positions.
     package static let count: UInt64 = 1 << (64 - Self.shift)
 
     /// 0 to 2^53 − 1.
     package let rawValue: UInt64
 
-    /// Nothing was shown yet.
+    /// The position at which a listing starts.
     package static let start = ListPosition(group: 0)
 
     private init(group: UInt64) { self.rawValue = group }
 
-    /// The position of that number; nil when it is none.
+    /// Returns nil if `rawValue` is out of range.
     package init?(rawValue: UInt64) {
         guard rawValue < Self.count else { return nil }
         self.rawValue = rawValue
@@ -35,23 +36,22 @@ package struct ListPosition: Hashable, Comparable, Sendable {
     /// The highest token of the group.
     package var last: Token { Token(rawValue: self.first.rawValue | ((1 << Self.shift) - 1)) }
 
-    /// In the order of the tokens.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// What a client wants listed: the keys of a bucket, or the names of the buckets that have any.
+/// A request for one page of the keys of a bucket, or of the names of the buckets that have keys.
 package struct ListRequest: Hashable, Sendable {
-    /// The most names of one answer.
+    /// The maximum value of `limit`.
     package static let limitMax = 10_000
 
     /// The bucket whose keys are wanted; nil for the names of buckets.
     package var bucket: ByteBuffer?
     /// Only keys that begin with these bytes, at most `ObjectName.keyBytesMax`.
     package var prefix: ByteBuffer
-    /// Where to go on.
+    /// The position at which the page starts.
     package var from: ListPosition
-    /// About how many names are wanted, 1 to `limitMax`. There may be fewer although more follow, and a few more where keys share
-    /// a group of tokens.
+    /// The approximate number of names to return, from 1 to `limitMax`. A page may have fewer even if more follow, or
+    /// slightly more if keys share a group of tokens.
     package var limit: UInt32
 
     /// A listing from the start.
@@ -65,36 +65,36 @@ package struct ListRequest: Hashable, Sendable {
     }
 }
 
-/// A part of a listing.
+/// One page of a listing.
 package struct ListedNames: Hashable, Sendable {
-    /// Keys in the order of their tokens, or names of buckets in the order of their bytes, which another page may name again.
+    /// Keys sorted by token, or bucket names sorted bytewise. A bucket name may appear again on another page.
     package var names: [ByteBuffer]
-    /// Where to go on; nil when everything was shown.
+    /// The start of the next page; nil after the last page.
     package var next: ListPosition?
 
-    /// The most names of one answer: the limit, and what one group of tokens may hold besides.
+    /// The maximum number of names in a page: the limit, plus the rest of one group of tokens.
     package static let countMax = ListRequest.limitMax + ListQuestion.entriesMax
 
-    /// Joins the two.
     package init(names: [ByteBuffer], next: ListPosition?) {
         self.names = names
         self.next = next
     }
 }
 
-/// Which of its objects an owner has to name.
+/// Which objects an owner must include in its answer.
 package enum ListScope: Hashable, Sendable {
-    /// All, deleted ones too. Nodes before protocol version 4 know nothing else.
+    /// All objects, including deleted ones. This is the only scope before protocol version 4.
     case held
-    /// All that live. Those that are deleted may be left out, so that whoever asks has to ask again about what only others show.
+    /// All live objects. Deleted objects may be omitted, so the coordinator must ask again about keys that only other
+    /// owners report.
     case living
-    /// All in these groups of tokens, ascending, deleted ones too.
+    /// All objects in these groups of tokens, including deleted ones. The groups are in ascending order.
     case groups([ListPosition])
 }
 
-/// What the coordinator of a listing asks an owner: a page of the objects it holds in a run of tokens.
+/// The coordinator's request to an owner for one page of the objects in a range of tokens.
 package struct ListQuestion: Hashable, Sendable {
-    /// The most objects in one answer.
+    /// The maximum number of objects in one answer.
     package static let entriesMax = 4_096
 
     /// The group of tokens to begin with.
@@ -105,10 +105,9 @@ package struct ListQuestion: Hashable, Sendable {
     package var bucket: ByteBuffer?
     /// What keys must begin with.
     package var prefix: ByteBuffer
-    /// Which objects of the run are wanted.
+    /// Which objects of the range to include.
     package var scope: ListScope
 
-    /// Joins the parts.
     package init(
         from: ListPosition, last: Token, bucket: ByteBuffer?, prefix: ByteBuffer, scope: ListScope = .held
     ) {
@@ -122,9 +121,9 @@ package struct ListQuestion: Hashable, Sendable {
 
 /// What an owner answers.
 package enum ListAnswer: Hashable, Sendable {
-    /// The objects that match, in storage order, each with its record without values and metadata; `next` is the first group of
-    /// tokens that was not looked at, nil when the run is through.
+    /// The matching objects in storage order, with records that omit values and metadata. `next` is the first group of
+    /// tokens that was not scanned, or nil at the end of the range.
     case page([NamedRecord], next: ListPosition?)
-    /// It cannot say: it is at a limit, or not whole itself.
+    /// The owner is overloaded, or its replica is incomplete.
     case refused
 }

@@ -1,7 +1,8 @@
 extension PutRequest {
-    /// The time to live of a value that never expires, whatever its bucket says. Before format 13 a node stores it as a TTL.
+    /// The TTL of a value that never expires, regardless of the bucket's default. Before format 13, a node stores it as
+    /// an ordinary TTL.
     package static var forever: UInt64 { .max }
 
-    /// Whether the put itself says when its value expires.
+    /// Whether the put specifies a finite TTL.
     var hasTimeToLive: Bool { (self.timeToLiveMilliseconds ?? Self.forever) != Self.forever }
 }

@@ -2,15 +2,16 @@ package import GyreBase
 package import GyreMembership
 package import GyreRing
 
-/// The nodes whose disks hold each partition, according to the ring and the member records. Pure value.
+/// The nodes whose disks hold each partition, according to the ring and the member records.
 package struct ReplicaHolders: Sendable {
     private let base: Ring
     private let next: Ring?
     private let state: RingState
     private let removed: Set<NodeID>
-    /// By the ID of a lost disk: the node that has taken its place.
+    /// Maps the node ID of a lost disk to the node that has taken its place.
     private let substitutes: [NodeID: NodeID]
-    /// The substitutes that are still rebuilding. A substitute is complete when the ID before it has been removed.
+    /// The substitutes that are still rebuilding. A substitute is complete when the ID that it replaces has been
+    /// removed.
     private let rebuilding: Set<NodeID>
 
     /// - Parameters:

@@ -2,21 +2,22 @@ package import GyreBase
 package import GyreMembership
 package import GyreRing
 
-/// The wish for another N, and what stands against it: the plan and the node that proposes it refuse with the same words. Pure value.
+/// Validates a request to change N. The planner and the proposing node share it, so that they refuse with the same
+/// messages.
 package struct ReplicasChange: Sendable {
-    /// What N can be.
+    /// The valid values of N.
     package static let counts = RingOptions.replicasRange
 
-    /// Why nothing can be planned during a change.
+    /// The refusal while another ring change is in progress.
     package static let busy = "a ring change is already in progress; 'gyre status' shows its progress"
 
     private let count: Int
-    /// N once the change that goes on is over.
+    /// The N that applies when the change in progress is complete.
     private let coming: Int
     private let state: RingState
     private let members: [MemberRecord]
 
-    /// - Parameter setting: N, where `state` does not say it.
+    /// - Parameter setting: the N to use if `state` does not record one.
     package init(to count: Int, from setting: Int, state: RingState, members: [MemberRecord]) {
         self.count = count
         self.coming = state.nextReplicas ?? state.replicas ?? setting
@@ -24,13 +25,13 @@ package struct ReplicasChange: Sendable {
         self.members = members.filter { $0.state != .removed }
     }
 
-    /// Whether N is that already, or about to be.
+    /// Whether N already has the requested value, or is being changed to it.
     package var isGranted: Bool { self.state.version > 0 && self.count == self.coming }
 
-    /// Why it cannot begin now, for a person; nil when it can, or has.
+    /// Returns a human-readable reason why the change cannot start now, or nil if it can start or already has.
     ///
     /// - Parameters:
-    ///   - nodes: how many would own the next ring.
+    ///   - nodes: the number of owners in the next ring.
     ///   - silent: the owners that cannot be reached.
     package func objection(nodes: Int, silent: [NodeID]) -> String? {
         guard self.state.version > 0 else { return "the cluster is still forming; try again in a moment" }
@@ -41,7 +42,8 @@ package struct ReplicasChange: Sendable {
                 + "upgrade all nodes to 0.7.0 or later first"
         }
         guard self.state.next == nil else { return Self.busy }
-        // A change waits for every owner, and cannot be taken back. The other members have to note the format on their disks.
+        // A change waits for every owner, and cannot be undone. The other members must record the format on their
+        // disks.
         if let away = self.members.first(where: {
             silent.contains($0.node) || $0.liveness == .dead && $0.diskFormat < .replicas
         }) {

@@ -2,30 +2,32 @@ package import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// Says that a restore has written a version of a key, or was about to. It is the only ground on which a later restore removes the key.
+/// Records that a restore has written, or was about to write, a version of a key. A later restore removes a key only if
+/// it has such a note.
 ///
-/// It is made only for a version that the cluster did not have. Since no client chooses the date of a write, whatever is found later with that
-/// date and value came from a restore. Frozen bytes; docs/internals/storage-format.md has them. Pure value.
+/// A note is made only for a version that the cluster did not have. Clients cannot choose the timestamp of a write, so
+/// any version found later with that timestamp and value came from a restore. The encoding must never change (see
+/// docs/internals/storage-format.md).
 package struct RestoreNote: Hashable, Sendable {
     /// "GYRN", then the version of the format.
     private static let magic: UInt32 = 0x4759_524E
     private static let version: UInt8 = 1
-    /// With the longest name behind it, a page is still a small value.
+    /// The size at which a page is closed. Even with a longest name appended, the page remains a small value.
     private static let pageBytes = 11 << 10
     private static let bucket = RestoreNoteKeys.bucket
     private static let keyStart = RestoreNoteKeys.prefix
-    /// Its pages have the notes about properties of buckets. No ring has a partition of that number.
+    /// The pseudo-partition whose pages contain the notes about bucket properties. No real partition has this number.
     package static let partitionOfBuckets = Int(UInt32.max)
 
     package var name: ObjectName
-    /// Stands for the date and the value of the version.
+    /// A hash of the timestamp and the value of the version.
     package var fingerprint: UInt64
-    /// A node of the cluster that the backup was of. Later backups of it name that node again, also when it was removed.
+    /// A node of the cluster that was backed up. Later backups of that cluster also name this node, even after its
+    /// removal.
     package var source: NodeID
-    /// When that backup began.
+    /// When the backup began.
     package var beganMilliseconds: UInt64
 
-    /// Joins the parts.
     package init(name: ObjectName, fingerprint: UInt64, source: NodeID, beganMilliseconds: UInt64) {
         self.name = name
         self.fingerprint = fingerprint
@@ -33,12 +35,12 @@ package struct RestoreNote: Hashable, Sendable {
         self.beganMilliseconds = beganMilliseconds
     }
 
-    /// Stands for the date and the value of a version.
+    /// Hashes the timestamp and the value of a version.
     package static func fingerprint(of version: Version) -> UInt64 {
         StableHash.xxh3(version.value, seed: version.time.rawValue)
     }
 
-    /// Stands for the properties of a bucket, and for which change of it has set them.
+    /// Hashes the properties of a bucket and the counter of the change that set them.
     package static func fingerprint(of properties: BucketProperties, counter: UInt64) -> UInt64 {
         var out = ByteWriter()
         properties.encode(into: &out)
@@ -53,7 +55,8 @@ package struct RestoreNote: Hashable, Sendable {
             bucket: ByteBuffer(string: Self.bucket), key: ByteBuffer(string: "\(Self.keyStart)\(partition)/\(page)"))
     }
 
-    /// Whether it is the key of a page. Notes are true of their own cluster only, so no backup carries them into another.
+    /// Whether `name` is the key of a page. Notes are valid only in their own cluster, so backups do not carry them to
+    /// another.
     package static func isPage(_ name: ObjectName) -> Bool {
         guard name.bucket.readableBytesView.elementsEqual(Self.bucket.utf8),
             name.key.readableBytesView.starts(with: Self.keyStart.utf8)
@@ -63,7 +66,8 @@ package struct RestoreNote: Hashable, Sendable {
         return numbers.count == 2 && numbers.allSatisfy { text in UInt32(text).map { "\($0)" == text } ?? false }
     }
 
-    /// Each page is magic and version, and then notes up to its end: name, fingerprint (8), source (8), varint began.
+    /// Encodes notes as pages. A page has the magic and the version, followed by notes: name, fingerprint (8), source
+    /// (8), varint start time.
     package static func pages(of notes: some Sequence<RestoreNote>) -> [ByteBuffer] {
         let sorted = notes.sorted {
             ($0.name, $0.fingerprint, $0.source, $0.beganMilliseconds)

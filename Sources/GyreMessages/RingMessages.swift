@@ -4,31 +4,32 @@ package import NIOCore
 
 /// What nodes tell each other about a change of the ring. Safe to receive twice and in any order.
 package enum RingMessage: Hashable, Sendable {
-    /// The hash of what the sender knows; a receiver that knows something else tells it.
+    /// The hash of the sender's ring state. A receiver whose state differs answers with its own.
     case digest(UInt64)
-    /// What the sender knows and has on its disk; with `wantsRest`, a receiver that knows more tells it.
+    /// The ring state that the sender has on disk. With `wantsRest`, a receiver that knows more answers with its own
+    /// state.
     case state(RingState, wantsRest: Bool)
 
-    /// What a program must read to understand it.
+    /// The oldest format that can represent this message.
     package var format: FormatVersion {
         guard case .state(let state, _) = self else { return .first }
         return state.format
     }
 }
 
-/// The one form of a ring state, on the wire and on disk; docs/internals/storage-format.md shows the bytes.
+/// The encoding of a ring state, on the wire and on disk. See docs/internals/storage-format.md for the layout.
 extension RingState {
     private static let documentVersion: UInt8 = 0x01
-    /// That of a state which says its N; since `FormatVersion.replicas`.
+    /// The version byte of a state that includes N; since `FormatVersion.replicas`.
     private static let versionWithReplicas: UInt8 = 0x02
     /// The prefix of a state with a committed cluster ID, and of one with a proposed ID; since `FormatVersion.clusterIdentity`.
     private static let committedIDPrefix: UInt8 = 0x03
     private static let proposedIDPrefix: UInt8 = 0x04
-    /// Node, place, weight, counted zone.
+    /// The minimum encoded size of a member: node, place, weight and length-prefixed zone.
     private static let memberBytesMin = 8 + 8 + 1 + 1
     private static let markBytes = 9
 
-    /// The format that a program must read to understand this state.
+    /// The oldest format that can represent this state.
     package var format: FormatVersion {
         if self.anyClusterID != nil { return .clusterIdentity }
         return self.replicas == nil ? .first : .replicas
@@ -108,24 +109,24 @@ extension RingState {
             version: version, base: base, next: next, marks: marks, replicas: replicas, nextReplicas: nextReplicas)
     }
 
-    /// The same for a program that knows neither N nor a cluster ID in it.
+    /// This state without N and the cluster ID, for nodes that support neither.
     package var withoutReplicas: RingState {
         RingState(version: self.version, base: self.base, next: self.next, marks: self.marks)
     }
 
-    /// The same for a program that knows no cluster IDs.
+    /// This state without the cluster ID, for nodes that do not support it.
     package var withoutClusterID: RingState {
         RingState(
             version: self.version, base: self.base, next: self.next, marks: self.marks, replicas: self.replicas,
             nextReplicas: self.nextReplicas)
     }
 
-    /// A hash that is equal where the states are.
+    /// A hash of the encoding. Equal states have equal hashes.
     package var hash: UInt64 {
         StableHash.xxh3(self.document)
     }
 
-    /// What `encode` appends, alone.
+    /// The encoding in a buffer of its own.
     package var document: ByteBuffer {
         var writer = ByteWriter()
         self.encode(into: &writer)
@@ -173,7 +174,7 @@ extension RingState {
 }
 
 extension ByteReader {
-    /// Reads an N.
+    /// Reads and validates a value of N.
     mutating func readReplicas() throws(DecodeError) -> Int {
         let replicas = Int(try self.readFixed(as: UInt8.self))
         guard RingOptions.replicasRange.contains(replicas) else { throw .invalid(field: "replicas") }

@@ -1,22 +1,23 @@
 package import GyreBase
 package import GyreRing
 
-/// What an operator asks of the ring; each is answered with the `RingReport` of the node that did it.
+/// An operator's request about the ring. The node that executes it answers with its `RingReport`.
 package enum RingRequest: Hashable, Sendable {
-    /// Nothing but the report.
+    /// Returns the report without changing anything.
     case report
-    /// `node`, which was started to wait, joins.
+    /// Lets a node join that was started in the waiting state.
     case join(NodeID)
-    /// `node` hands over all it has and goes; `isForced` even when fewer than N owners are left.
+    /// Makes the node hand over its data and leave. With `isForced`, it leaves even if fewer than N owners remain.
     case leave(NodeID, isForced: Bool)
-    /// `node` is dead and banned for good; `isForced` also when it is alive, or fewer than N owners are left.
+    /// Permanently removes a dead node. With `isForced`, it is removed even if it is alive or fewer than N owners
+    /// remain.
     case remove(NodeID, isForced: Bool)
-    /// `node`, which owns nothing yet, joins in the place of `old`.
+    /// Makes the first node, which must not own partitions yet, join in place of the second.
     case takePlace(NodeID, of: NodeID)
-    /// Every key shall have so many replicas, 1 to 7; answered once that is proposed on a disk. Since `FormatVersion.replicas`.
+    /// Changes N to a value from 1 to 7. It is answered when the proposal is on disk. Since `FormatVersion.replicas`.
     case replicas(Int)
 
-    /// The node that must do it; nil for any.
+    /// The node that must execute the request; nil if any node can.
     package var subject: NodeID? {
         switch self {
         case .report, .remove, .replicas: nil
@@ -25,31 +26,29 @@ package enum RingRequest: Hashable, Sendable {
     }
 }
 
-/// The ring in the eyes of one node, and what moves to and from it.
+/// The ring as one node sees it, and that node's progress in a ring change.
 package struct RingReport: Hashable, Sendable {
-    /// What the node knows.
     package var state: RingState
-    /// Whom the change waits for at its present stage; empty when none goes on.
+    /// The nodes that the change is waiting for at its current stage; empty if no change is in progress.
     package var waitsFor: [NodeID]
-    /// Partitions that the node gains in the change, and those of them that are not whole yet.
+    /// The number of partitions that the node gains in the change.
     package var partitionsGained: UInt64
-    /// See `partitionsGained`.
+    /// The number of gained partitions that are still incomplete.
     package var partitionsMissing: UInt64
-    /// Partitions that the node holds something of and owns no longer.
+    /// The number of partitions that the node no longer owns but still has data for.
     package var partitionsForeign: UInt64
-    /// Bytes and objects that came with the change so far.
+    /// The number of bytes fetched for the change so far.
     package var bytesFetched: UInt64
-    /// See `bytesFetched`.
+    /// The number of objects fetched for the change so far.
     package var keysFetched: UInt64
-    /// Since when the node fetches, in milliseconds.
+    /// How long the node has been fetching, in milliseconds.
     package var elapsedMilliseconds: UInt64
 
-    /// Whether a change goes on.
+    /// Whether a ring change is in progress.
     package var isChanging: Bool { self.state.next != nil }
-    /// Whether the cluster has formed, so that who owns ranges changes step by step only.
+    /// Whether the cluster has formed. From then on, ownership changes only through staged ring changes.
     package var isFormed: Bool { self.state.version > 0 }
 
-    /// Joins the parts.
     package init(
         state: RingState, waitsFor: [NodeID], partitionsGained: UInt64 = 0, partitionsMissing: UInt64 = 0,
         partitionsForeign: UInt64 = 0, bytesFetched: UInt64 = 0, keysFetched: UInt64 = 0,
@@ -67,14 +66,15 @@ package struct RingReport: Hashable, Sendable {
 }
 
 extension StatusReport {
-    /// The counters of what the answering node was started with; each is there only if somebody has said the number.
+    /// The counter that holds the N with which the answering node was started. It is present only if N was set
+    /// explicitly.
     package static let replicasSetting = "setting_replicas"
-    /// See `replicasSetting`.
+    /// Like `replicasSetting`, for R.
     package static let readsSetting = "setting_reads"
-    /// See `replicasSetting`.
+    /// Like `replicasSetting`, for W.
     package static let writesSetting = "setting_writes"
 
-    /// One of these three; nil for the default.
+    /// The value of one of the three setting counters; nil if the node uses the default.
     package func setting(_ name: String) -> Int? {
         self.counters.first { $0.name == name }.map { Int(clamping: $0.value) }
     }
@@ -152,7 +152,7 @@ extension RingRequest {
 /// the partitions that the node gains, those of them that are still incomplete, the partitions that it still stores but
 /// no longer owns, bytes fetched, keys fetched, and elapsed time in ms.
 extension RingReport {
-    /// Appends the state, whom it waits for, then the figures.
+    /// Appends the state, the awaited nodes, and then the statistics.
     package func encode(into buffer: inout ByteWriter) {
         self.state.encode(into: &buffer)
         buffer.writeVarint(UInt64(self.waitsFor.count))

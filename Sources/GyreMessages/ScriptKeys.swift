@@ -2,6 +2,6 @@ package import NIOCore
 
 /// Where Lua scripts are stored, each under its hash.
 package enum ScriptKeys {
-    /// A bucket that no `SELECT` leads to.
+    /// The bucket for scripts. Clients cannot reach it with `SELECT`.
     package static let bucket = ByteBuffer(string: "redis:scripts")
 }

@@ -1,19 +1,22 @@
 package import GyreBase
 package import GyreMembership
 
-/// Why one node refuses the handshake of another: they belong to different clusters, divide the ring differently, or one of them cannot
-/// read what the other has on its disk. Both logs show the
-/// words, and whoever is refused knows by their beginning that there is a cluster which it is not part of. Pure value.
+/// Why a node refuses the handshake of another: they belong to different clusters, partition the ring differently, or
+/// one cannot read the other's disk format.
+///
+/// Both nodes log the reason. Its prefix tells the refused node that a cluster exists of which it is not a member.
 package struct SettingsRefusal: Hashable, Sendable {
     private static let beginning = "settings differ: "
 
-    /// What a node says for N in a handshake once its ring has it: then the settings of two nodes need not be equal.
+    /// The N that a node sends in a handshake once its ring records N. The settings of two nodes then need not be
+    /// equal.
     package static let replicasOfRing: UInt8 = 0
 
-    /// The words on the wire.
+    /// The text that is sent on the wire.
     package let reason: String
 
-    /// What differs between the one who refuses, at `address`, and the one who is refused; nil when nothing does.
+    /// Describes how the settings of the refusing node, at `address`, differ from those of its peer. Returns nil if
+    /// they agree.
     package init?(
         address: PeerAddress, mine: (cluster: String, partitions: UInt32, replicas: UInt8),
         yours: (cluster: String, partitions: UInt32, replicas: UInt8)
@@ -45,7 +48,7 @@ package struct SettingsRefusal: Hashable, Sendable {
             + "a seed must be in the same region"
     }
 
-    /// The one who refuses has forms of records that a program must read `needed` for.
+    /// The refusing node has records in the format `needed`, which its peer cannot read.
     package init(needed: FormatVersion, yours: FormatVersion) {
         self.reason =
             Self.beginning
@@ -53,6 +56,6 @@ package struct SettingsRefusal: Hashable, Sendable {
             + "upgrade that node"
     }
 
-    /// Whether a node that gave this reason refuses for its settings.
+    /// Whether `reason` is the text of a `SettingsRefusal`.
     package static func isOne(_ reason: String) -> Bool { reason.hasPrefix(Self.beginning) }
 }

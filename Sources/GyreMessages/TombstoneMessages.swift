@@ -1,8 +1,8 @@
 package import GyreBase
 
-/// One tombstone as owners compare it: where its object lies, and the digest of its record.
+/// Identifies a tombstone by the token of its object and the digest of its record, so that owners can compare it.
 package struct TombstoneMark: Hashable, Comparable, Sendable {
-    /// The most of them in one message.
+    /// The maximum number of marks in one message.
     package static let countMax = 65_536
 
     /// The object's token.
@@ -10,32 +10,34 @@ package struct TombstoneMark: Hashable, Comparable, Sendable {
     /// The digest of the record.
     package let digest: UInt64
 
-    /// Joins the two.
     package init(token: Token, digest: UInt64) {
         self.token = token
         self.digest = digest
     }
 
-    /// In the order of tokens.
+    /// Orders marks by token, then by digest.
     package static func < (a: Self, b: Self) -> Bool { (a.token, a.digest) < (b.token, b.digest) }
 }
 
-/// What members say to each other to collect tombstones, in this order (docs/internals/repair.md#garbage-collection).
-/// `round` is the leader's number.
+/// The messages of tombstone collection, in protocol order (docs/internals/repair.md#garbage-collection). The leader
+/// numbers the rounds.
 package enum TombstoneMessage: Hashable, Sendable {
-    /// The leader: which tombstones do you have, from a token on? `view` is a hash of who the members are and what they own.
+    /// From the leader: list your tombstones, starting at a token. `view` is a hash of the members and their
+    /// partitions.
     case list(round: UInt64, view: UInt64, from: Token, countMax: UInt32)
-    /// To the leader: those that are synced, in order, and the token up to which that is all.
+    /// To the leader: the sender's durable tombstones, sorted. The list is complete up to the token `last`.
     case listed(round: UInt64, marks: [TombstoneMark], last: Token)
-    /// The leader: all owners have said what they have; end what you began before now.
+    /// From the leader: all owners have listed their tombstones, so finish the operations that began before now.
     case finish(round: UInt64)
-    /// The same with the tombstones that may go, for members whose clients watch keys; since `FormatVersion.transactions`.
+    /// Like `finish`, with the tombstones that may be dropped, for members whose clients watch keys. Since
+    /// `FormatVersion.transactions`.
     case finishFor(round: UInt64, marks: [TombstoneMark])
-    /// To every member: what the sender began before `finish` is over, and it keeps no hint.
+    /// To every member: the operations that the sender began before `finish` have ended, and it stores no hints.
     case marker(round: UInt64)
-    /// To the leader: the markers of all are here, and no hint was kept or read since the sender's own.
+    /// To the leader: the sender has the markers of all members, and has not stored or read a hint since it sent its
+    /// own.
     case quiet(round: UInt64)
-    /// The leader: remove these where the record still has the digest.
+    /// From the leader: remove these tombstones if their records still have the same digest.
     case drop(round: UInt64, marks: [TombstoneMark])
     /// To the leader: the sender cannot take part now.
     case refused(round: UInt64)

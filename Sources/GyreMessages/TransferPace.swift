@@ -1,22 +1,23 @@
-/// How fast a node moves data when the ring changes, as its status tells whoever plans a change. Pure value.
+/// The rates at which a node moves data in a ring change. The node reports them in its status, for use in plans.
 ///
-/// The defaults are those of a node on two processors, for versions that do not tell.
+/// The defaults describe a node with two processors, and apply to versions that do not report their rates.
 package struct TransferPace: Hashable, Sendable {
-    /// The share of the moving partitions from which a node fetches at the rate `keysAlone`.
+    /// The minimum share of the moving partitions that a node must gain to fetch at the rate `keysAlone`.
     package static let aloneShareLeast = 0.5
     private static let perNodeCounter = "pace_per_node"
 
-    /// Keys a second that it fetches where it gains most of what changes hands.
+    /// Keys fetched per second when the node gains most of the moving partitions.
     package var keysAlone: UInt64 = 57_000
     /// Keys per second when several nodes gain partitions.
     package var keysShared: UInt64 = 20_000
     /// Whether each of these nodes fetches at the rate `keysShared`. Older versions divide the rate among them.
     package var isPerNode = false
-    /// Bytes a second that it fetches.
+    /// Bytes fetched per second.
     package var bytes: UInt64 = 64 << 20
-    /// Steps a second of all its handovers together. A step is a comparison with one owner, or the removal of a page.
+    /// Steps per second over all of the node's handovers. A step is a comparison with one owner, or the removal of a
+    /// page.
     package var handoverSteps: UInt64 = 200
-    /// Keys of such a page.
+    /// The number of keys in a page that a handover removes.
     package var pageKeys: UInt64 = 128
 
     private static var fields: [(name: String, path: WritableKeyPath<TransferPace, UInt64>)] {
@@ -26,7 +27,7 @@ package struct TransferPace: Hashable, Sendable {
         ]
     }
 
-    /// The defaults, but for what `report` says; no figure is 0.
+    /// Reads the rates from `report`, using the defaults for missing ones. Every rate is at least 1.
     package init(_ report: StatusReport? = nil) {
         for (name, path) in Self.fields {
             if let counter = report?.counters.first(where: { $0.name == name }) {
@@ -36,13 +37,13 @@ package struct TransferPace: Hashable, Sendable {
         self.isPerNode = report?.counters.contains { $0.name == Self.perNodeCounter && $0.value > 0 } ?? false
     }
 
-    /// What a report says of it.
+    /// The rates as counters of a status report.
     package var counters: [StatusReport.Counter] {
         Self.fields.map { StatusReport.Counter(name: $0.name, value: self[keyPath: $0.path]) }
             + [StatusReport.Counter(name: Self.perNodeCounter, value: self.isPerNode ? 1 : 0)]
     }
 
-    /// Keys a second for a node that gains `share` of all that changes hands, 0 to 1.
+    /// Keys per second for a node that gains `share` (0 to 1) of all moving partitions.
     package func keysPerSecond(share: Double) -> Double {
         guard share < Self.aloneShareLeast else { return Double(self.keysAlone) }
         return max(1, Double(self.keysShared) * (self.isPerNode ? 1 : share))

@@ -1,29 +1,29 @@
 package import GyreBase
 package import GyreMembership
 
-/// What a node answers to another process that uses its identity.
+/// A node's refusal of another process that uses the same identity.
 ///
-/// It travels as the text of `HelloReply.refused`, because the payloads of the handshake never change: a bracket that programs
-/// read, then a line for people. The process that started later has to go; both compare the same two triples, so they agree.
+/// It is sent as the text of `HelloReply.refused`, because the payloads of the handshake never change. The text has a
+/// machine-readable part in brackets, followed by a human-readable message. The process that started later must exit.
+/// Both processes compare the same values, so they agree on which one that is.
 package struct TwinRefusal: Hashable, Comparable, Sendable {
     /// When the answering process started, by its wall clock.
     package let startedAt: WallTime
-    /// Where it is.
+    /// The address of the answering process.
     package let address: PeerAddress
-    /// Drawn at random by each process: by it a process knows itself when it meets itself through a proxy or another name.
+    /// A random number by which a process recognizes itself if it connects to itself through a proxy or another name.
     package let process: UInt64
 
-    /// Joins the three.
     package init(startedAt: WallTime, address: PeerAddress, process: UInt64) {
         self.startedAt = startedAt
         self.address = address
         self.process = process
     }
 
-    /// Reads what `reason` says; nil for any other refusal.
+    /// Parses a `reason`. Returns nil if it is another kind of refusal.
     package init?(reason: String) {
         let words = reason.split(separator: " ", maxSplits: 4, omittingEmptySubsequences: false)
-        // The address may hold brackets of its own (IPv6), so the last one of the word is the end.
+        // An IPv6 address contains brackets too, so only the last bracket of the word closes the header.
         guard words.count == 5, words[0] == "[twin", words[3].last == "]",
             let milliseconds = UInt64(words[1]), let process = UInt64(words[2], radix: 16),
             let address = PeerAddress(parsing: String(words[3].dropLast()))
@@ -37,7 +37,7 @@ package struct TwinRefusal: Hashable, Comparable, Sendable {
             + "two processes are using the same node identity; the other process is at \(self.address)"
     }
 
-    /// The process that started earlier, which stays, first.
+    /// The process that started earlier sorts first, and is the one that keeps running.
     package static func < (a: Self, b: Self) -> Bool {
         (a.startedAt, a.address, a.process) < (b.startedAt, b.address, b.process)
     }

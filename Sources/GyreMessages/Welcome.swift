@@ -15,7 +15,6 @@ package struct Welcome: Hashable, Sendable {
     /// The name of an unreachable owner that had the dialling peer's address. A wiped node recognizes its cluster by it.
     package var missingOwner: String?
 
-    /// Joins the parts.
     package init(
         protocolVersion: UInt16, cluster: String, node: NodeID, region: String? = nil, clusterID: ClusterID? = nil,
         missingOwner: String? = nil
@@ -30,7 +29,7 @@ package struct Welcome: Hashable, Sendable {
 }
 
 extension HelloReply {
-    /// The oldest kind of reply that carries all of `welcome` that its protocol version knows.
+    /// Creates the oldest kind of reply that can carry all fields of `welcome` that its protocol version supports.
     package init(_ welcome: Welcome) {
         let format = FormatVersion(rawValue: welcome.protocolVersion)
         if format >= .clusterIdentity, welcome.clusterID != nil || welcome.missingOwner != nil {

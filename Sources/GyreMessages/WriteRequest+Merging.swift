@@ -3,7 +3,7 @@ package import GyreCausality
 package import NIOCore
 
 extension WriteRequest {
-    /// The same in a bucket that merges by the rules, where a delete puts an end mark.
+    /// This write as a put, for a bucket that merges concurrent values. A delete becomes a put of an end mark.
     package var asPut: PutRequest {
         switch self {
         case .put(let put): put
@@ -14,8 +14,8 @@ extension WriteRequest {
         }
     }
 
-    /// That put, superseding no more than the `record` that was read under its lock. A higher ballot may drop the put, and
-    /// must then find every other version intact.
+    /// Like `asPut`, but supersedes only versions of the `record` that was read under the lock. A higher ballot may
+    /// drop the put, and must then find every other version intact.
     package func asPut(limitedTo record: ByteBuffer) -> PutRequest {
         var put = self.asPut
         // No ballot drops a replay, and its context must cover the writes of the other region that it contains.
@@ -29,7 +29,8 @@ extension WriteRequest {
         return put
     }
 
-    /// That put, dated after the siblings that its writer has read, and with all that it carries on from them.
+    /// Like `asPut`, but with a timestamp after the siblings that the writer has read, and with the state that it
+    /// inherits from them.
     package func prepared(after read: Siblings, readAt time: WallTime, now: WallTime, birth: HybridTime) -> PutRequest {
         var put = self.asPut
         let context =

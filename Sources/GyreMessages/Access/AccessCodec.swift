@@ -2,7 +2,7 @@ package import GyreBase
 import GyreCausality
 import NIOCore
 
-// The one form of users and permissions, on the wire and on disk; docs/internals/storage-format.md shows the bytes.
+// The encoding of users and permissions, on the wire and on disk. See docs/internals/storage-format.md for the layout.
 
 extension StoredSecret {
     private enum Kind {
@@ -11,10 +11,10 @@ extension StoredSecret {
         static let password: UInt8 = 2
     }
 
-    /// The most memory that a check of a password may take, in bytes: a node makes several at once.
+    /// The maximum memory in bytes for verifying one password. A node may verify several at once.
     private static let memoryMax = 64 << 20
 
-    /// Whether it has the right lengths, and checking it costs no more than a node can bear.
+    /// Whether the hash and salt have the right lengths, and the cost of verification is within the limits.
     package var isSound: Bool {
         switch self {
         case .digest(let hash): return hash.readableBytes == Self.hashBytes
@@ -26,7 +26,7 @@ extension StoredSecret {
         }
     }
 
-    /// Appends the kind, then the parts in the order of the declaration.
+    /// Appends the kind, then the fields in declaration order.
     package func encode(into buffer: inout ByteWriter) {
         switch self {
         case .digest(let hash):
@@ -42,10 +42,10 @@ extension StoredSecret {
         }
     }
 
-    /// Reads what `encode` wrote; refuses one that is not sound.
+    /// Reads what `encode` wrote. Throws unless the secret `isSound`.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         func bytes(_ count: Int) throws(DecodeError) -> ByteBuffer {
-            // A slice would keep the whole message alive that brought it.
+            // Copy the bytes, because a slice would retain the whole message.
             ByteBuffer(bytes: try buffer.readCounted(bytesMax: count).readableBytesView)
         }
         switch try buffer.readFixed(as: UInt8.self) {
@@ -72,7 +72,7 @@ extension Grant {
         static let prefix: UInt8 = 3
     }
 
-    /// The fewest bytes of a grant: permissions and kind.
+    /// The minimum encoded size of a grant: one byte for the permissions and one for the kind.
     package static let encodedBytesMin = 2
 
     /// Appends permissions, the kind of the scope, then its name if it has one.
@@ -89,7 +89,7 @@ extension Grant {
         }
     }
 
-    /// Reads what `encode` wrote; refuses a grant for nothing, and for what this program does not know.
+    /// Reads what `encode` wrote. Throws if the permissions are empty or unknown.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let permissions = Permissions(rawValue: try buffer.readFixed())
         guard !permissions.isEmpty, Permissions.all.isSuperset(of: permissions) else {
@@ -109,7 +109,7 @@ extension Grant {
         for grant in grants { grant.encode(into: &buffer) }
     }
 
-    /// Reads what `encode(_:into:)` wrote; refuses more than a user may have.
+    /// Reads what `encode(_:into:)` wrote. Throws if there are more than `UserRights.grantsMax` grants.
     package static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [Grant] {
         let count = try buffer.readVarint()
         guard count <= UInt64(UserRights.grantsMax) else {
@@ -129,11 +129,11 @@ extension UserRights {
         static let disabled: UInt8 = 0
         static let enabled: UInt8 = 1
         static let removed: UInt8 = 2
-        /// Added to the first two where rules follow.
+        /// A flag that is added to `disabled` or `enabled` if rules follow.
         static let hasRules: UInt8 = 4
     }
 
-    /// Appends whether the user is let in, the secrets, the grants, then the rules if there are any.
+    /// Appends the state of the user, the secrets, the grants, and then the rules if there are any.
     func encode(into buffer: inout ByteWriter) {
         let state = self.isRemoved ? State.removed : self.isEnabled ? State.enabled : State.disabled
         buffer.writeInteger(self.rules.isEmpty ? state : state | State.hasRules)
@@ -143,7 +143,7 @@ extension UserRights {
         if !self.rules.isEmpty { self.rules.encode(into: &buffer) }
     }
 
-    /// Reads what `encode` wrote; refuses every other form.
+    /// Reads what `encode` wrote. Throws on any other encoding.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let first = try buffer.readFixed(as: UInt8.self)
         let state = first & ~State.hasRules
@@ -171,7 +171,7 @@ extension UserRights {
 }
 
 extension UserVersion {
-    /// Appends what was taken away, the counter, the dot, then the rights.
+    /// Appends the revocations (`taken`), the counter, the dot, and then the rights.
     func encode(into buffer: inout ByteWriter) {
         self.taken.encode(into: &buffer)
         buffer.writeVarint(self.counter)
@@ -194,7 +194,7 @@ extension UserVersion {
 }
 
 extension AccessRecord {
-    /// Appends the name, which is empty for the mode, then what is known.
+    /// Appends the user name and the user's versions. The mode record is encoded with an empty name.
     package func encode(into buffer: inout ByteWriter) {
         switch self {
         case .mode(let record):
@@ -209,7 +209,7 @@ extension AccessRecord {
         }
     }
 
-    /// Reads what `encode` wrote; refuses every other form.
+    /// Reads what `encode` wrote. Throws on any other encoding.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let bytes = try buffer.readCounted(bytesMax: UserName.bytesMax)
         guard bytes.readableBytes > 0 else {

@@ -1,15 +1,16 @@
-/// What is to be done with a request.
+/// The result of the authorization check for a request.
 package enum AccessDecision: Hashable, Sendable {
-    /// Take it.
+    /// The request is allowed.
     case allowed
-    /// Refuse it, with the reason for people.
+    /// The request is denied, for this human-readable reason.
     case denied(String)
-    /// Take it, and log that it would be refused if the mode was `on`.
+    /// The request is allowed, but the node logs that mode `on` would deny it.
     case allowedButWouldBeDenied(String)
 }
 
 extension UserRights {
-    /// Why the user `name`, who has these rights, has no grant for something; nil if it has. Rules are not looked at here.
+    /// Returns why the grants of the user `name` do not satisfy `need`, or nil if they do. ACL rules are not checked
+    /// here.
     package func objection(to need: AccessNeed, of name: UserName) -> String? {
         guard self.isEnabled else { return "user \(name) does not exist or is disabled" }
         switch need {

@@ -1,32 +1,29 @@
-/// What operators ask about users and permissions, and users about themselves.
+/// A request to view or change users, permissions or the access mode.
 package enum AccessRequest: Hashable, Sendable {
-    /// Nothing but the mode of the cluster.
+    /// Returns only the access mode of the cluster.
     case mode
     /// Set the mode of the cluster.
     case setMode(AccessMode)
     /// All users that were not removed.
     case users
-    /// One user; the answer has none where there is none.
+    /// Returns one user. The report is empty if the user does not exist.
     case user(UserName)
-    /// Change one user: 1 to `UserChange.countMax` changes, in order, all of them or none. With `mustBeNew` it is added, enabled unless the
-    /// changes say otherwise, and refused when it is there already.
+    /// Applies 1 to `UserChange.countMax` changes to one user, atomically and in order. With `mustBeNew`, the user is
+    /// created, and the request fails if it already exists. A new user is enabled unless the changes disable it.
     case change(UserName, [UserChange], mustBeNew: Bool)
 }
 
-/// What is told of a user: never what its secrets are recognised by.
+/// The description of a user that clients may see. It never includes the hashes of secrets.
 package struct UserReport: Hashable, Sendable {
-    /// Who.
     package var name: UserName
-    /// Whether it is let in.
+    /// Whether the user may log in.
     package var isEnabled: Bool
-    /// How many secrets it has.
     package var secretCount: UInt8
-    /// What it may do, sorted by scope.
+    /// The user's grants, sorted by scope.
     package var grants: [Grant]
-    /// What narrows that.
+    /// The ACL rules that restrict the grants.
     package var rules: UserRules
 
-    /// Joins the parts.
     package init(
         name: UserName, isEnabled: Bool, secretCount: UInt8, grants: [Grant], rules: UserRules = UserRules()
     ) {
@@ -37,7 +34,6 @@ package struct UserReport: Hashable, Sendable {
         self.rules = rules
     }
 
-    /// What may be told of a user.
     package init(_ name: UserName, _ rights: UserRights) {
         self.init(
             name: name, isEnabled: rights.isEnabled, secretCount: UInt8(rights.secrets.count), grants: rights.grants,
@@ -45,19 +41,18 @@ package struct UserReport: Hashable, Sendable {
     }
 }
 
-/// What `access` answers.
+/// The response to an `AccessRequest`.
 package struct AccessReport: Hashable, Sendable {
     /// The mode that is in force.
     package var mode: AccessMode
-    /// The users asked for or changed, by name.
+    /// The users that were requested or changed, sorted by name.
     package var users: [UserReport]
 
-    /// Joins the two.
     package init(mode: AccessMode, users: [UserReport]) {
         self.mode = mode
         self.users = users
     }
 }
 
-/// What nodes tell each other about users and the mode.
+/// The gossip message that replicates users and the access mode.
 package typealias AccessMessage = GossipMessage<AccessRecord>

@@ -1,16 +1,16 @@
 package import GyreBase
 
-/// Whether the cluster asks who somebody is.
+/// Whether the cluster requires authentication and enforces permissions.
 package enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
-    // On the wire and on disk; never renumber. The stricter is the greater.
-    /// Whoever reaches a node may do everything.
+    // On the wire and on disk; never renumber. Stricter modes have greater values.
+    /// Any client that can reach a node may do everything.
     case off = 1
-    /// As `off`, but what `on` would refuse is logged.
+    /// Like `off`, but requests that `on` would deny are logged.
     case audit = 2
-    /// Only what a user was granted.
+    /// Users may do only what their grants allow.
     case on = 3
 
-    /// The word that people use.
+    /// The name of the mode in commands and output.
     package var text: String {
         switch self {
         case .off: "off"
@@ -19,7 +19,7 @@ package enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
         }
     }
 
-    /// Reads what `text` shows; nil for anything else.
+    /// Parses the `text` of a mode. Returns nil if it is invalid.
     package init?(text: String) {
         guard let mode = Self.allCases.first(where: { $0.text == text }) else { return nil }
         self = mode
@@ -29,30 +29,28 @@ package enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// The mode of the whole cluster, and which change has set it. Pure value.
+/// The access mode of the cluster, with the version of the change that set it.
 package struct AccessModeRecord: Hashable, Comparable, Sendable {
-    /// One more than that of the record its writer knew.
+    /// One more than the counter of the record that this one replaces.
     package let counter: UInt64
-    /// What is in force.
     package let mode: AccessMode
-    /// The node that took the change.
+    /// The node that accepted the change.
     package let node: NodeID
 
-    /// Joins the parts.
     package init(counter: UInt64, mode: AccessMode, node: NodeID) {
         self.counter = counter
         self.mode = mode
         self.node = node
     }
 
-    /// Later records are greater. Of two that had not heard of each other the stricter is the later one: whoever is locked out by mistake
-    /// notices it at once and gets in through the socket in the data directory, and whoever is let in by mistake says nothing.
+    /// Later records are greater. Of two concurrent records, the stricter one wins. An accidental lockout is noticed at
+    /// once and can be fixed through the socket in the data directory, but accidental open access goes unnoticed.
     package static func < (a: Self, b: Self) -> Bool {
         (a.counter, a.mode, a.node) < (b.counter, b.mode, b.node)
     }
 }
 
-/// What a record of the table is about. The mode comes first, so that it is kept whatever users there are.
+/// The key of a record in the access table. The mode sorts first, so that it is kept however many users there are.
 package enum AccessName: Hashable, Comparable, Sendable {
     /// The mode of the cluster.
     case mode
@@ -60,7 +58,7 @@ package enum AccessName: Hashable, Comparable, Sendable {
     case user(UserName)
 }
 
-/// What every node knows of the mode, or of one user. Pure value.
+/// An entry of the access table that every node stores: the mode, or one user.
 package enum AccessRecord: Hashable, Sendable {
     /// The mode of the cluster.
     case mode(AccessModeRecord)
@@ -69,14 +67,13 @@ package enum AccessRecord: Hashable, Sendable {
 }
 
 extension AccessRecord: GossipedRecord {
-    /// All users and the mode.
+    /// The maximum number of users, plus one record for the mode.
     package static let countMax = UserRecord.countMax + 1
-    /// The fewest bytes of a record: an empty name, counter, mode, node.
+    /// The minimum encoded size of a record: an empty name, the counter, the mode and the node.
     package static let encodedBytesMin = 1 + 1 + 1 + 8
-    /// What is wrong with records that are not sorted by name.
+    /// The error for records that are not sorted by name.
     package static let disorder = DecodeError.invalid(field: "user order")
 
-    /// What it is about.
     package var name: AccessName {
         switch self {
         case .mode: .mode
@@ -84,7 +81,7 @@ extension AccessRecord: GossipedRecord {
         }
     }
 
-    /// What both records say together.
+    /// Merges two records that have the same name.
     package func merged(with other: AccessRecord) -> AccessRecord {
         switch (self, other) {
         case (.mode(let mine), .mode(let theirs)): .mode(max(mine, theirs))

@@ -1,24 +1,24 @@
 import GyreBase
 package import NIOCore
 
-/// What somebody must be allowed for a request. Pure value; making one allocates nothing.
+/// The permission that a request requires. Creating one does not allocate.
 package enum AccessNeed: Hashable, Sendable {
-    /// Nothing: anybody may ask.
+    /// No authentication is required.
     case nothing
-    /// To be a user, whatever it may do.
+    /// Any authenticated user may send the request.
     case login
-    /// The same, or to be a node, which asks as a client whether it may come back.
+    /// Like `login`, but a node may also send the request, as it does to check whether it may rejoin.
     case status
     /// Permissions on one bucket.
     case bucket(Permissions, ByteBuffer)
-    /// Permissions on everything.
+    /// Permissions on all buckets.
     case everywhere(Permissions)
-    /// To be that user, or to have `admin` on everything.
+    /// The requester must be this user, or have `admin` on all buckets.
     case own(UserName)
 }
 
 extension ClientRequest {
-    /// What whoever asks must be allowed. Exhaustive, so that a new request cannot be forgotten.
+    /// The permission that this request requires. The switch is exhaustive, so that a new request cannot be forgotten.
     package var accessNeed: AccessNeed {
         switch self {
         case .write(.put(let put)): .bucket(.write, put.name.bucket)
@@ -31,20 +31,20 @@ extension ClientRequest {
 }
 
 extension AdminRequest {
-    /// What whoever asks must be allowed.
+    /// The permission that this request requires.
     package var accessNeed: AccessNeed {
         switch self {
         case .login: .nothing
-        // Any client needs these to find its way, and to know what its writes mean.
+        // Every client needs these to route its requests and to learn the properties of its buckets.
         case .status: .status
         case .moment, .bucketShow, .ring(.report): .login
         case .locate(let name), .explain(let name): .bucket(.read, name.bucket)
-        // Each of its `parts` has a need of its own.
+        // Each of the commit's `parts` is authorized separately.
         case .transact: .login
         case .operate(let request): .bucket([.read, .write], request.name.bucket)
         case .bucketList: .everywhere(.list)
         case .bucketSet(let name, _): .bucket(.admin, name.bytes)
-        // Its answers count keys, and which ones are gone tells what was there.
+        // A clear also requires `list`, because its response counts keys and so reveals which keys existed.
         case .clear(let clear): .bucket([.write, .list], clear.bucket)
         // A partition has keys of all buckets.
         case .compare, .cut: .everywhere(.read)
@@ -61,7 +61,7 @@ extension AdminRequest {
 }
 
 extension AccessRequest {
-    /// What whoever asks must be allowed.
+    /// The permission that this request requires.
     package var accessNeed: AccessNeed {
         switch self {
         case .mode, .setMode, .users: .everywhere(.admin)

@@ -1,33 +1,31 @@
 package import NIOCore
 
-/// What a user may do with a bucket, or with the cluster. Pure value.
+/// What a user may do with a bucket, or with the cluster.
 package struct Permissions: OptionSet, Hashable, Sendable {
     // On the wire and on disk; never renumber.
-    /// Read keys, and see where they lie.
+    /// Read keys, and see which nodes store them.
     package static let read = Permissions(rawValue: 1)
     /// Write and delete keys.
     package static let write = Permissions(rawValue: 2)
-    /// List keys, or, everywhere, the names of buckets.
+    /// List keys. If granted on all buckets, also list the names of buckets.
     package static let list = Permissions(rawValue: 4)
-    /// Change properties; everywhere, also members, users and repairs. It brings none of the others.
+    /// Change bucket properties. If granted on all buckets, also manage members, users and repairs. It does not imply
+    /// the other permissions.
     package static let admin = Permissions(rawValue: 8)
-    /// All there are.
     package static let all: Permissions = [.read, .write, .list, .admin]
 
-    /// One bit for each.
     package let rawValue: UInt8
 
-    /// Wraps the bits.
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     private static let words: [(word: String, permission: Permissions)] = [
         ("read", .read), ("write", .write), ("list", .list), ("admin", .admin),
     ]
 
-    /// The words, joined by commas, always in the same order.
+    /// The names of the permissions, separated by commas, in a fixed order.
     package var text: String { Self.words.filter { self.contains($0.permission) }.map(\.word).joined(separator: ",") }
 
-    /// Reads the words in any order, each once; nil for anything else.
+    /// Parses comma-separated names in any order. Returns nil if a name is unknown or repeated.
     package init?(text: some StringProtocol) {
         var permissions: Permissions = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
@@ -39,16 +37,16 @@ package struct Permissions: OptionSet, Hashable, Sendable {
     }
 }
 
-/// Which buckets a grant is about. Pure value.
+/// The buckets to which a grant applies.
 package enum BucketScope: Hashable, Comparable, Sendable {
     /// All buckets, and the cluster itself: `*`.
     case all
     /// One bucket: `carts`.
     case bucket(BucketName)
-    /// All whose names begin so, that bucket itself too: `carts*`.
+    /// All buckets whose names start with the prefix or equal it: `carts*`.
     case prefix(BucketName)
 
-    /// Whether a bucket belongs to it.
+    /// Whether the scope includes `bucket`.
     package func covers(_ bucket: ByteBuffer) -> Bool {
         switch self {
         case .all: true
@@ -57,7 +55,7 @@ package enum BucketScope: Hashable, Comparable, Sendable {
         }
     }
 
-    /// Whether every bucket of `other` belongs to it.
+    /// Whether the scope includes every bucket of `other`.
     package func covers(_ other: BucketScope) -> Bool {
         switch other {
         case .all: self == .all
@@ -66,30 +64,28 @@ package enum BucketScope: Hashable, Comparable, Sendable {
         }
     }
 
-    /// The buckets that belong to both; nil when there are none. Of two that meet, one always covers the other.
+    /// The intersection of two scopes; nil if it is empty. If two scopes overlap, one always contains the other.
     package func common(with other: BucketScope) -> BucketScope? {
         if self.covers(other) { return other }
         return other.covers(self) ? self : nil
     }
 }
 
-/// Permissions on some buckets, written `read,write:carts*`. Pure value.
+/// Permissions on some buckets, written `read,write:carts*`.
 package struct Grant: Hashable, Sendable, CustomStringConvertible {
-    /// What may be done; never nothing.
+    /// The granted permissions, which are never empty.
     package var permissions: Permissions
-    /// With which buckets.
     package var scope: BucketScope
 
-    /// Joins the two.
     package init(_ permissions: Permissions, on scope: BucketScope) {
         self.permissions = permissions
         self.scope = scope
     }
 
-    /// Permissions, a colon, buckets. Equal grants have equal texts.
+    /// The permissions and the scope, separated by a colon. Equal grants have equal descriptions.
     package var description: String { "\(self.permissions.text):\(self.scope.text)" }
 
-    /// Reads what `description` shows, with the permissions in any order; nil for anything else.
+    /// Parses a `description`, with the permissions in any order. Returns nil if it is invalid.
     package init?(text: String) {
         guard let colon = text.utf8.firstIndex(of: UInt8(ascii: ":")),
             let permissions = Permissions(text: text[..<colon]),
@@ -99,10 +95,10 @@ package struct Grant: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-// MARK: - Text of buckets
+// MARK: - Text form of scopes
 
 extension BucketScope {
-    /// `*`, the bucket's name, or the beginning of names and `*`. Equal scopes have equal texts.
+    /// `*`, a bucket name, or a prefix followed by `*`. Equal scopes have equal texts.
     package var text: String {
         switch self {
         case .all: "*"
@@ -111,10 +107,10 @@ extension BucketScope {
         }
     }
 
-    /// A bucket's name with `%HH` for each byte that a line of text cannot hold, and for `%` and `*`.
+    /// Escapes a bucket name, writing `%HH` for unprintable bytes and for `%` and `*`.
     package static func text(of name: ByteBuffer) -> String {
         let text = String(validating: name.readableBytesView, as: UTF8.self)
-        // Of a name that is not text, only plain characters are shown.
+        // If the name is not printable UTF-8, escape every byte except printable ASCII.
         let isText = text.map { !$0.unicodeScalars.contains { $0 != ":" && UserName.isBarred($0) } } ?? false
         var shown: [UInt8] = []
         for byte in name.readableBytesView {
@@ -128,7 +124,7 @@ extension BucketScope {
         return String(decoding: shown, as: UTF8.self)
     }
 
-    /// Reads what `text` shows; nil for every other spelling.
+    /// Parses the `text` of a scope. Returns nil unless the spelling is canonical.
     package init?(text: some StringProtocol) {
         if text == "*" {
             self = .all

@@ -1,14 +1,13 @@
-/// What a node tells a node of another region about its access mode. Pure value.
+/// The access mode that a node reports to a node of another region.
 ///
-/// Linked regions share their keys, their users and the stored mode. The setting `--auth` does not cross a link, so a node that is closed only by
-/// that setting must not exchange anything with a node that is less strict.
+/// Linked regions share their keys, their users and the stored mode. The setting `--auth` does not cross a link, so a
+/// node that is protected only by that setting must not exchange anything with a node that is less strict.
 package struct LinkAccess: Hashable, Sendable {
     /// The mode that `gyre auth` has set; nil if it was never set.
     package let stored: AccessMode?
-    /// The mode that the node's `--auth` requires at least.
+    /// The minimum mode that the node's `--auth` requires.
     package let least: AccessMode
 
-    /// Joins the two.
     package init(stored: AccessMode?, least: AccessMode) {
         self.stored = stored
         self.least = least
@@ -31,13 +30,14 @@ package struct LinkAccess: Hashable, Sendable {
 
     /// Why this node, which is in `region`, must not be connected to a node of `otherRegion`; nil if it may be.
     ///
-    /// Stored modes may differ, because they are exchanged over the connection. The text is true at both ends.
+    /// Stored modes may differ, because they are exchanged over the connection. The text is worded to be correct at
+    /// both ends.
     package func objection(in region: String, to other: LinkAccess, in otherRegion: String) -> String? {
         self.shortfall(in: region, from: other, in: otherRegion)
             ?? other.shortfall(in: otherRegion, from: self, in: region)
     }
 
-    /// The same for a new link, which also must not replace a mode that an operator has set.
+    /// Like `objection(in:to:in:)`, but for a new link, which also must not replace a mode that an operator has set.
     package func objection(in region: String, toLinking other: LinkAccess, in otherRegion: String) -> String? {
         if let reason = self.objection(in: region, to: other, in: otherRegion) { return reason }
         // Either stored mode may win. That changes nothing if `--auth` overrides both at both ends.

@@ -1,17 +1,19 @@
-/// Who asks.
+/// The identity of the sender of a request.
 package enum Requester: Hashable, Sendable {
-    /// Nobody has said so.
+    /// The sender has not authenticated.
     case unknown
-    /// A user, who has shown a secret or a certificate.
+    /// A user who authenticated with a secret or a certificate.
     case user(UserName)
-    /// Another node of the cluster, by its certificate, or whoever may open the socket in the data directory. May do everything.
+    /// A node with a certificate of the cluster, or a client of the socket in the data directory. It has all
+    /// permissions.
     case owner
-    /// Somebody with the certificate of a node that was removed. May ask for the status, which tells a node that it is out.
+    /// A sender with the certificate of a removed node. It may request only the status, from which it learns of its
+    /// removal.
     case removedNode
 
-    /// What is said to whoever has not said who it is.
+    /// The error message for a sender that has not authenticated.
     package static let loginFirst = "authentication required"
 
-    /// The user, if it is one.
+    /// The user name; nil if the sender is not a user.
     package var user: UserName? { if case .user(let name) = self { name } else { nil } }
 }

@@ -1,4 +1,4 @@
-/// Where restores note the names of the keys that they have written (docs/internals/storage-format.md).
+/// The location at which restores record the keys that they have written (docs/internals/storage-format.md).
 package enum RestoreNoteKeys {
     /// The bucket, which clients may also use for other keys.
     package static let bucket = "gyre"

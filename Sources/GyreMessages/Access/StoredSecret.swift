@@ -1,14 +1,15 @@
 package import NIOCore
 
-/// What is kept of a user's secret: enough to recognise it, not enough to know it. Pure value.
+/// The hash of a user's secret, which can verify the secret but does not reveal it.
 package enum StoredSecret: Hashable, Sendable {
-    /// SHA-256 of a secret that was generated, 32 random bytes that nobody can guess: cheap to check.
+    /// The SHA-256 of a generated secret. The secret has 32 random bytes and cannot be guessed, so a fast hash is
+    /// enough.
     case digest(ByteBuffer)
-    /// scrypt (RFC 7914) of a password that a person chose, with N = 2^`logCost`, r and p: slow to guess, so slow to check.
+    /// The scrypt hash (RFC 7914) of a user-chosen password, with N = 2^`logCost`, r and p. It is slow by design, to
+    /// hinder guessing.
     case password(logCost: UInt8, blockSize: UInt8, parallelism: UInt8, salt: ByteBuffer, hash: ByteBuffer)
 
-    /// Bytes of a digest, and of a password's hash.
+    /// The size of a digest or a password hash in bytes.
     package static let hashBytes = 32
-    /// Bytes of a salt.
     package static let saltBytes = 16
 }

@@ -2,18 +2,17 @@ package import GyreBase
 package import GyreCausality
 import NIOCore
 
-/// One state of a user, as a change has left it. Pure value.
+/// The state of a user after one change.
 package struct UserVersion: Hashable, Sendable {
-    /// The changes it has heard of that took something away from the user: the latest dot of each node that took one.
+    /// The revocations that this version reflects. For each node that accepted one, it has the dot of the latest.
     package let taken: VersionVector
-    /// One more than that of the states its writer knew.
+    /// One more than the highest counter of the versions that this one replaces.
     package let counter: UInt64
-    /// The change itself, in a name that no other change ever has.
+    /// The unique identifier of the change.
     package let dot: Dot
     /// What the user may do.
     package let rights: UserRights
 
-    /// Joins the parts.
     package init(taken: VersionVector, counter: UInt64, dot: Dot, rights: UserRights) {
         self.taken = taken
         self.counter = counter
@@ -21,13 +20,14 @@ package struct UserVersion: Hashable, Sendable {
         self.rights = rights
     }
 
-    /// Whether `other` takes its place: it has heard of more that was taken away, or of the same, and is later.
+    /// Whether `other` replaces this version, because it reflects more revocations, or reflects the same ones and is
+    /// later.
     func isReplaced(by other: UserVersion) -> Bool {
         guard other.taken.descends(from: self.taken) else { return false }
         return other.taken != self.taken || self.precedes(other)
     }
 
-    /// An order of all versions. The bytes decide only where a disk forgot what it had synced, and a dot has two contents.
+    /// A total order of versions. The encoded bytes break a tie only if a disk has lost synced data and reused a dot.
     func precedes(_ other: UserVersion) -> Bool {
         if self.counter != other.counter { return self.counter < other.counter }
         if self.dot != other.dot { return self.dot < other.dot }
@@ -40,30 +40,31 @@ package struct UserVersion: Hashable, Sendable {
     }
 }
 
-/// All that is known of one user. Pure value.
+/// The replicated record of one user.
 ///
-/// What was taken away must stay away whatever was given elsewhere at the same time (docs/internals/access.md). So a state that has heard of
-/// more takings replaces one that has heard of fewer, and of two that have heard of the same the later one is kept. Where each of two has
-/// heard of a taking that the other has not, both are kept, and the user may do what both allow, until the next change makes one of them.
+/// A revocation must win over any concurrent grant (docs/internals/access.md). A version that reflects more revocations
+/// therefore replaces one that reflects fewer. If two versions reflect the same revocations, the later one wins. If
+/// each reflects a revocation that the other lacks, both are kept. The user may then do only what both allow, until the
+/// next change replaces them with one version.
 package struct UserRecord: Hashable, Sendable {
-    /// Who.
     package let name: UserName
-    /// The latest states, none of which replaces another, in their order; one as a rule, never none.
+    /// The current versions, sorted. None of them replaces another. There is always at least one, and usually only one.
     package let versions: [UserVersion]
 
-    /// The most states. So many take as many nodes that do not hear of each other, each of which takes something away from the same user. Then
-    /// some may be missing, and the user may do nothing until the next change.
+    /// The maximum number of versions. It is reached only if this many nodes concurrently revoke rights of the same
+    /// user. Versions may then have been dropped, so the user has no rights until the next change.
     package static let versionsMax = 16
-    /// The most users in a table and in a message; merges may pass the limit of what can be added, never this.
+    /// The hard limit on users in a table or a message. Merges may exceed the lower limit for adding users, but never
+    /// this one.
     package static let countMax = 4_096
 
-    /// A user in one state.
     package init(name: UserName, version: UserVersion) {
         self.name = name
         self.versions = [version]
     }
 
-    /// A user in several states, as they come; nil when there are too many, or one replaces another, or they are out of order.
+    /// Creates a record from decoded versions. Returns nil if there are too many, they are not sorted, or one replaces
+    /// another.
     init?(name: UserName, versions: [UserVersion]) {
         guard (1...Self.versionsMax).contains(versions.count), Set(versions).count == versions.count,
             Self.latest(of: versions) == versions
@@ -77,30 +78,31 @@ package struct UserRecord: Hashable, Sendable {
         self.versions = versions
     }
 
-    /// What the user may do.
+    /// The user's effective rights, which are the intersection of the rights of all versions.
     package var rights: UserRights {
         guard let first = self.versions.first, self.versions.count < Self.versionsMax else { return .removed }
         return self.versions.dropFirst().reduce(first.rights) { $0.common(with: $1.rights) }
     }
 
-    /// Whether the user is let in.
+    /// Whether the user may log in.
     package var isEnabled: Bool { self.rights.isEnabled }
-    /// What its secrets are recognised by, the newest last.
+    /// The hashes of the user's secrets, newest last.
     package var secrets: [StoredSecret] { self.rights.secrets }
-    /// What it may do, sorted by scope.
+    /// The user's grants, sorted by scope.
     package var grants: [Grant] { self.rights.grants }
 
-    /// The oldest format that has all its states.
+    /// The oldest format that can represent all versions of this record.
     package var format: FormatVersion { self.versions.allSatisfy(\.rights.rules.isEmpty) ? .access : .rules }
 
-    /// What both records say together. Commutative, associative and idempotent.
+    /// Merges two records of the same user. The merge is commutative, associative and idempotent.
     package func merged(with other: UserRecord) -> UserRecord {
         if self.versions == other.versions { return self }
         let all = self.versions + other.versions.filter { !self.versions.contains($0) }
         return UserRecord(name: self.name, latest: Array(Self.latest(of: all).suffix(Self.versionsMax)))
     }
 
-    /// The record after a change of all that it says; nil when more nodes have taken something away than can be kept in mind.
+    /// Returns a record with one new version that replaces all current ones. Returns nil if the counter or the vector
+    /// of revocations would overflow.
     package func changed(to rights: UserRights, as dot: Dot, takesAway: Bool) -> UserRecord? {
         var taken = VersionVector()
         for version in self.versions { taken.merge(version.taken) }
@@ -119,7 +121,7 @@ package struct UserRecord: Hashable, Sendable {
 }
 
 extension UserRecord {
-    /// The first state of a new user.
+    /// Creates the record of a new user.
     package static func new(_ name: UserName, _ rights: UserRights, as dot: Dot) -> UserRecord {
         UserRecord(name: name, version: UserVersion(taken: VersionVector(), counter: 1, dot: dot, rights: rights))
     }

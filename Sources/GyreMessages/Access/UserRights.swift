@@ -1,24 +1,22 @@
 package import NIOCore
 
-/// What a user may do, and how it is recognised. Pure value.
+/// The credentials and permissions of a user.
 package struct UserRights: Hashable, Sendable {
-    /// Whether the user is let in at all.
+    /// Whether the user may log in.
     package var isEnabled: Bool
-    /// Whether the user was removed, and is not shown; then all else is empty.
+    /// Whether the user was removed. A removed user is not listed, and its other fields are empty.
     package private(set) var isRemoved = false
-    /// What its secrets are recognised by, the newest last: two, so that the old one works until every client has the new one.
+    /// The hashes of the user's secrets, newest last. There can be two, so that the old secret works during a rotation.
     package private(set) var secrets: [StoredSecret]
-    /// What it may do, sorted by scope, one grant a scope.
+    /// The user's grants, sorted by scope. There is at most one for each scope.
     package private(set) var grants: [Grant]
-    /// What narrows the grants on the databases of Redis clients.
+    /// The ACL rules that restrict the grants on Redis databases.
     package private(set) var rules = UserRules()
 
-    /// The most secrets.
     package static let secretsMax = 2
-    /// The most grants.
     package static let grantsMax = 64
 
-    /// Nothing at all, which is what is left of a user that was removed.
+    /// The rights of a removed user, which allow nothing.
     package static let removed = {
         var rights = UserRights(isEnabled: false)
         rights.isRemoved = true
@@ -32,7 +30,8 @@ package struct UserRights: Hashable, Sendable {
         self.grants = []
     }
 
-    /// Joins the parts; nil when there are too many, or grants that are not sorted by scope, one a scope and for something.
+    /// Returns nil if a limit is exceeded, a secret or scope is repeated, the grants are not sorted, or a grant or rule
+    /// is invalid.
     package init?(isEnabled: Bool, secrets: [StoredSecret], grants: [Grant], rules: UserRules = UserRules()) {
         guard rules.isSound, secrets.count <= Self.secretsMax, Set(secrets).count == secrets.count,
             grants.count <= Self.grantsMax,
@@ -45,24 +44,24 @@ package struct UserRights: Hashable, Sendable {
         self.rules = rules
     }
 
-    /// Whether it has all these permissions on a bucket; several grants may add up to them.
+    /// Whether the user has all `permissions` on `bucket`. They may come from several grants.
     package func allows(_ permissions: Permissions, on bucket: ByteBuffer) -> Bool {
         self.permissions(on: bucket).isSuperset(of: permissions)
     }
 
-    /// All that it may do with a bucket.
+    /// The union of the user's permissions on `bucket`.
     package func permissions(on bucket: ByteBuffer) -> Permissions {
         self.grants.reduce(into: []) { if $1.scope.covers(bucket) { $0.formUnion($1.permissions) } }
     }
 
-    /// Whether it has all these permissions on everything.
+    /// Whether the user has all `permissions` on all buckets.
     package func allowsEverywhere(_ permissions: Permissions) -> Bool {
-        // That grant is the first, if there is one.
+        // A grant on all buckets sorts first.
         guard let first = self.grants.first, first.scope == .all else { return permissions.isEmpty }
         return first.permissions.isSuperset(of: permissions)
     }
 
-    /// What both allow.
+    /// The intersection of two sets of rights.
     package func common(with other: UserRights) -> UserRights {
         if self.isRemoved || other.isRemoved { return .removed }
         var common = UserRights(isEnabled: self.isEnabled && other.isEnabled)
@@ -75,7 +74,7 @@ package struct UserRights: Hashable, Sendable {
                 common.add(Grant(permissions, on: scope))
             }
         }
-        // One grant less only takes away.
+        // Truncating is safe, because dropping a grant can only reduce the rights.
         common.grants = Array(common.grants.prefix(Self.grantsMax))
         return common
     }
@@ -90,35 +89,35 @@ package struct UserRights: Hashable, Sendable {
     }
 }
 
-/// One change of a user.
+/// One change to a user.
 package enum UserChange: Hashable, Sendable {
-    /// Let it in.
+    /// Allows the user to log in.
     case enable
-    /// Let it in no more, whatever it may do.
+    /// Prevents the user from logging in, regardless of its grants.
     case disable
-    /// Recognise it by this as well; of two earlier secrets the older one goes.
+    /// Adds a secret. If the user already has two, the older one is removed.
     case addSecret(StoredSecret)
-    /// Recognise it by this alone.
+    /// Replaces all secrets with this one.
     case replaceSecrets(StoredSecret)
-    /// Recognise it by its newest secret alone: the end of a rotation.
+    /// Keeps only the newest secret, which completes a rotation.
     case removeOldSecret
     /// Remove this secret, if the user has it.
     case removeSecret(StoredSecret)
-    /// Recognise it by no secret.
+    /// Removes all secrets.
     case removeSecrets
-    /// Let it do more.
+    /// Adds permissions.
     case grant(Grant)
-    /// Take these permissions away on all buckets of the scope.
+    /// Revokes these permissions on all buckets of the scope.
     case revoke(Grant)
-    /// Take everything away and let it in no more: what is left is not shown, and can be added again.
+    /// Removes the user with all its rights. It is no longer listed, and can be added again.
     case remove
-    /// Give it these rules. Refused unless it has those of `was`, so that no change is lost that came in between.
+    /// Replaces the ACL rules. It fails unless the current rules equal `was`, so that a concurrent change is not lost.
     case setRules(UserRules, was: UserRules)
 
-    /// The most changes in one request.
+    /// The maximum number of changes in one request.
     package static let countMax = 256
 
-    /// Whether a user may do it to itself.
+    /// Whether a user may apply this change to its own account.
     package var isOwn: Bool {
         switch self {
         case .addSecret, .replaceSecrets, .removeOldSecret: true
@@ -127,19 +126,19 @@ package enum UserChange: Hashable, Sendable {
     }
 }
 
-/// Why a change of a user cannot be, for a person.
+/// Why a change to a user is invalid.
 package struct UserChangeError: Error, Hashable, Sendable {
-    /// One sentence.
+    /// A human-readable sentence.
     package let reason: String
 
-    /// Wraps the sentence.
     package init(reason: String) { self.reason = reason }
 }
 
 extension UserRights {
-    /// Makes a change; true when it takes something away, so that it must beat whatever was given elsewhere at the same time.
+    /// Applies a change. Returns true if it is a revocation, which must win over concurrent grants.
     ///
-    /// What takes away does so even when there seems to be nothing: it may have been given through another node, and be on its way here.
+    /// A change counts as a revocation even if it removes nothing locally, because another node may have accepted a
+    /// grant that has not arrived yet.
     package mutating func apply(_ change: UserChange) throws(UserChangeError) -> Bool {
         self.isRemoved = false
         switch change {
@@ -206,7 +205,7 @@ extension UserRights {
         for grant in self.grants where grant.scope.covers(revoked.scope) {
             let left = grant.permissions.intersection(revoked.permissions)
             guard left.isEmpty else {
-                // An exception to a grant is nothing that a grant can say.
+                // Grants cannot express an exception to a wider grant.
                 throw UserChangeError(
                     reason:
                         "the user has \(left.text) permission on \(grant.scope.text), "

@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// What narrows a user's grants on the databases of Redis clients. A rule never allows what no grant does. Pure value.
+/// The ACL rules that restrict a user's grants on Redis databases. A rule never allows more than the grants do.
 package struct UserRules: Hashable, Sendable {
     /// Keys that may be read, written, or both.
     package struct KeyPattern: Hashable, Sendable {
@@ -10,35 +10,35 @@ package struct UserRules: Hashable, Sendable {
         /// `read`, `write` or both.
         package let permissions: Permissions
 
-        /// Joins the two.
         package init(_ pattern: ByteBuffer, _ permissions: Permissions = [.read, .write]) {
             (self.pattern, self.permissions) = (pattern, permissions)
         }
     }
 
-    /// Nil for all keys.
+    /// The allowed keys; nil for all keys.
     package var keys: [KeyPattern]?
-    /// Globs; nil for all channels.
+    /// Glob patterns of the allowed channels; nil for all channels.
     package var channels: [ByteBuffer]?
-    /// Such as `-@dangerous` and `+info`. The last one that names a command decides; a command that none names is allowed.
+    /// Rules such as `-@dangerous` and `+info`. The last rule that matches a command decides. Commands that match no
+    /// rule are allowed.
     package var commands: [String]
 
-    /// The most patterns of keys, and of channels.
+    /// The maximum number of key patterns, and of channel patterns.
     package static let patternsMax = 64
-    /// The most rules about commands.
+    /// The maximum number of command rules.
     package static let commandsMax = 512
-    /// The longest pattern, and the longest rule about commands.
+    /// The maximum length of a pattern or a command rule.
     package static let bytesMax = 256
 
-    /// Without arguments nothing is narrowed.
+    /// The default arguments restrict nothing.
     package init(keys: [KeyPattern]? = nil, channels: [ByteBuffer]? = nil, commands: [String] = []) {
         (self.keys, self.channels, self.commands) = (keys, channels, commands)
     }
 
-    /// Whether nothing is narrowed.
+    /// Whether the rules restrict nothing.
     package var isEmpty: Bool { self.keys == nil && self.channels == nil && self.commands.isEmpty }
 
-    /// Whether all parts have their form, and keep to the limits.
+    /// Whether all rules are well-formed and within the limits.
     package var isSound: Bool {
         let (keys, channels) = (self.keys ?? [], self.channels ?? [])
         return max(keys.count, channels.count) <= Self.patternsMax && self.commands.count <= Self.commandsMax
@@ -49,13 +49,14 @@ package struct UserRules: Hashable, Sendable {
             }
     }
 
-    /// Rules that allow nothing that one of the two refuses. They may refuse more: patterns are compared by their text.
+    /// Returns rules that deny everything that either set denies. They may deny more, because patterns are compared as
+    /// text.
     package func common(with other: UserRules) -> UserRules {
         func common<Pattern: Equatable>(_ mine: [Pattern]?, _ theirs: [Pattern]?) -> [Pattern]? {
             guard let mine, let theirs else { return mine ?? theirs }
             return mine.filter(theirs.contains)
         }
-        // Behind the beginning that both have, a rule that allows counts only if the other side has no rules at all.
+        // If both sides have rules, keep their common prefix, and after it only the rules that deny.
         var commands = self.commands + other.commands
         if !self.commands.isEmpty, !other.commands.isEmpty {
             let same = zip(self.commands, other.commands).prefix { $0 == $1 }.count
@@ -67,28 +68,28 @@ package struct UserRules: Hashable, Sendable {
             commands: commands.count <= Self.commandsMax ? commands : ["-@all"])
     }
 
-    // MARK: - As `ACL SETUSER` takes them
+    // MARK: - `ACL SETUSER` syntax
 
-    /// Such as `~app1:*`; none where no key is allowed.
+    /// The key rules, such as `~app1:*`; empty if no key is allowed.
     package var keyWords: [String] {
         self.keys?.map { key in
             (key.permissions == .read ? "%R~" : key.permissions == .write ? "%W~" : "~") + String(buffer: key.pattern)
         } ?? ["~*"]
     }
 
-    /// Such as `&news:*`; none where no channel is allowed.
+    /// The channel rules, such as `&news:*`; empty if no channel is allowed.
     package var channelWords: [String] { self.channels?.map { "&" + String(buffer: $0) } ?? ["&*"] }
 
-    /// All that narrows something.
+    /// All rules that restrict something.
     package var words: [String] {
         let keys = self.keys.map { $0.isEmpty ? ["resetkeys"] : self.keyWords } ?? []
         let channels = self.channels.map { $0.isEmpty ? ["resetchannels"] : self.channelWords } ?? []
         return keys + channels + self.commands
     }
 
-    // MARK: - Bytes
+    // MARK: - Encoding
 
-    /// Appends keys, channels and commands. The count of patterns is one more than there are, and 0 for nil.
+    /// Appends the keys, channels and commands. A pattern count is stored plus one, so that 0 can mean nil.
     package func encode(into buffer: inout ByteWriter) {
         buffer.writeVarint(UInt64(self.keys.map { $0.count + 1 } ?? 0))
         for key in self.keys ?? [] {
@@ -101,7 +102,7 @@ package struct UserRules: Hashable, Sendable {
         for command in self.commands { buffer.writeCounted(command) }
     }
 
-    /// Reads what `encode` wrote; refuses rules that are not sound.
+    /// Reads what `encode` wrote. Throws if the rules are malformed or exceed a limit.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         func count(_ most: Int) throws(DecodeError) -> Int {
             let count = try buffer.readVarint()
@@ -109,7 +110,7 @@ package struct UserRules: Hashable, Sendable {
             return Int(count)
         }
         func pattern() throws(DecodeError) -> ByteBuffer {
-            // A slice would keep the whole message alive that brought it.
+            // Copy the bytes, because a slice would retain the whole message.
             ByteBuffer(bytes: try buffer.readCounted(bytesMax: Self.bytesMax).readableBytesView)
         }
         self.init()

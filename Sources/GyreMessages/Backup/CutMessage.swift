@@ -1,6 +1,6 @@
-/// What the coordinator of a cut and the other members say to each other. Since `FormatVersion.backupCuts`.
+/// A message between the coordinator of a cut and the other members. Since `FormatVersion.backupCuts`.
 package enum CutMessage: Hashable, Sendable {
-    /// Why a member takes no part.
+    /// Why a member does not participate.
     package enum Refusal: UInt8, Sendable {
         // On the wire; never renumber.
         /// It is starting, stopping or being rebuilt, or its disk does not work. It counts as down.
@@ -13,31 +13,31 @@ package enum CutMessage: Hashable, Sendable {
 
     /// Identifies a ring that is not changing.
     package struct RingStamp: Hashable, Sendable {
-        /// The number of changes that are over.
+        /// The number of completed ring changes.
         package let version: UInt64
         /// The hash of the placement.
         package let hash: UInt64
 
-        /// Joins the two.
         package init(version: UInt64, hash: UInt64) {
             self.version = version
             self.hash = hash
         }
     }
 
-    /// Could you take part? Nothing is paused yet. Answered by `ready` or `refused`.
+    /// Asks whether the receiver can participate, without pausing anything. Answered by `ready` or `refused`.
     case probe(RingStamp)
-    /// The sender could take part.
+    /// The sender can participate.
     case ready
-    /// Hold back the replies to writes for at most this long, and open a view. Answered by `holding` or `refused`.
+    /// Delay the replies to writes for at most this long, and open a view. Answered by `holding` or `refused`.
     case hold(RingStamp, limitMilliseconds: UInt32)
     /// The sender has opened this view. `leastWrites` is the smallest W of its buckets.
     case holding(view: UInt64, leastWrites: UInt8)
-    /// The sender takes no part.
+    /// The sender does not participate.
     case refused(Refusal)
-    /// Resume. Answered by `released`.
+    /// Resume replying to writes. Answered by `released`.
     case release(view: UInt64)
-    /// The sender has resumed. With `wasHolding`, it had held its replies without a break until `release` arrived.
+    /// The sender has resumed. `wasHolding` is true if it delayed its replies without interruption until `release`
+    /// arrived.
     case released(view: UInt64, wasHolding: Bool, pauseMicroseconds: UInt64)
     /// The attempt has failed: resume and close the view. Not answered.
     case cancel

@@ -3,9 +3,10 @@ package import NIOCore
 
 /// What a backup asks of a node (docs/internals/backups.md). Since `FormatVersion.backupCuts`.
 package enum CutRequest: Hashable, Sendable {
-    /// Coordinate one attempt at a cut, in which no node holds its replies for longer than the limit. Answered by `report`.
+    /// Coordinate one attempt at a cut, in which no node delays its replies for longer than the limit. Answered by
+    /// `report`.
     case take(limitMilliseconds: UInt32, excluded: [NodeID])
-    /// A question about the view that has this number on the node that is asked.
+    /// A question about the receiver's view with this number.
     case view(UInt64, ViewQuestion)
 }
 
@@ -50,7 +51,6 @@ package struct StoredTransaction: Hashable, Sendable {
     /// The encoded record.
     package let value: ByteBuffer
 
-    /// Joins the two.
     package init(key: ByteBuffer, value: ByteBuffer) {
         self.key = key
         self.value = value
@@ -74,24 +74,22 @@ package struct CutReport: Hashable, Sendable {
 
     /// A view and the node that has it.
     package struct View: Hashable, Sendable {
-        /// The node.
         package let node: NodeID
         /// The node's number for the view.
         package let number: UInt64
 
-        /// Joins the two.
         package init(node: NodeID, number: UInt64) {
             self.node = node
             self.number = number
         }
     }
 
-    /// The first and the highest limit for holding replies.
+    /// The range of limits for delaying replies. The first attempt uses the lower bound.
     package static let limitMilliseconds: ClosedRange<UInt32> = 50...800
 
     /// How the attempt ended.
     package var outcome: Outcome
-    /// The longest time for which a node held its replies.
+    /// The longest time for which a node delayed its replies.
     package var pauseMicroseconds: UInt64 = 0
     /// The cluster's time when the last node had opened its view.
     package var takenMilliseconds: UInt64 = 0
@@ -99,7 +97,7 @@ package struct CutReport: Hashable, Sendable {
     package var leastWrites = UInt8.max
     /// The views, sorted by node.
     package var views: [View] = []
-    /// The members that took no part, sorted.
+    /// The members that did not participate, sorted.
     package var absent: [NodeID] = []
     /// The members that made the attempt `late`, sorted.
     package var late: [NodeID] = []

@@ -1,16 +1,15 @@
 package import GyreBase
 package import NIOCore
 
-/// How far a reader has come in the change log of one node.
+/// A reader's position in the change log of one node.
 package struct FeedPlace: Field, Hashable, Sendable {
     package var node: NodeID
     /// The ID of the run of the log that issued the position. The first run of an epoch has the epoch as its ID.
     package var epoch: UInt64
     package var position: UInt64
-    /// Whether the node leaves, and logs nothing more.
+    /// Whether the node is leaving and will log no further changes.
     package var isFinal: Bool
 
-    /// Joins the parts.
     package init(node: NodeID, epoch: UInt64, position: UInt64, isFinal: Bool) {
         (self.node, self.epoch, self.position, self.isFinal) = (node, epoch, position, isFinal)
     }
@@ -24,13 +23,12 @@ package struct FeedPlace: Field, Hashable, Sendable {
     }
 }
 
-/// How far a reader has come in a cluster.
+/// A reader's position in the change logs of all nodes of a cluster.
 package struct FeedCursor: Field, Hashable, Sendable {
     package var places: [FeedPlace]
-    /// How many removed members it has no need to read.
+    /// The number of removed members whose logs the reader does not need to read.
     package var gone: UInt64
 
-    /// Joins the parts.
     package init(places: [FeedPlace], gone: UInt64) {
         (self.places, self.gone) = (places, gone)
     }
@@ -42,15 +40,14 @@ package struct FeedCursor: Field, Hashable, Sendable {
     }
 }
 
-/// Asks for the names that have changed.
+/// A request for the names of the keys that have changed.
 package struct FeedRequest: Field, Hashable, Sendable {
-    /// Nil for all.
+    /// The bucket to follow; nil for all buckets.
     package var bucket: BucketName?
     package var prefix: ByteBuffer
-    /// Nil to begin now.
+    /// The position to resume from; nil to start from now.
     package var cursor: FeedCursor?
 
-    /// Joins the parts.
     package init(bucket: BucketName?, prefix: ByteBuffer, cursor: FeedCursor?) {
         (self.bucket, self.prefix, self.cursor) = (bucket, prefix, cursor)
     }
@@ -61,7 +58,7 @@ package struct FeedRequest: Field, Hashable, Sendable {
         try self.init(bucket: reader.read(), prefix: reader.read(), cursor: reader.read())
     }
 
-    /// The request that asks it.
+    /// This request, wrapped in an inquiry.
     package var request: ClientRequest { .admin(.inquire(Inquiry(topic: .changes, body: self.fieldBytes))) }
 }
 
@@ -71,7 +68,6 @@ package struct FeedName: Field, Hashable, Sendable {
     /// How many owners can be reached. The change may be on only one, so all of them have to be read.
     package var reads: UInt64
 
-    /// Joins the parts.
     package init(name: ObjectName, reads: UInt64) {
         (self.name, self.reads) = (name, reads)
     }
@@ -87,12 +83,11 @@ package struct FeedName: Field, Hashable, Sendable {
 package struct FeedPage: Field, Hashable, Sendable {
     package var names: [FeedName]
     package var cursor: FeedCursor
-    /// Whether changes before the cursor are lost to the reader, so that it has to list anew.
+    /// Whether the reader has missed changes before the cursor, and must list the keys again.
     package var hasGap: Bool
-    /// The members whose changes wait until they answer.
+    /// The members that did not answer. Their changes are delivered when they answer again.
     package var silent: [String]
 
-    /// Joins the parts.
     package init(names: [FeedName], cursor: FeedCursor, hasGap: Bool, silent: [String]) {
         (self.names, self.cursor, self.hasGap, self.silent) = (names, cursor, hasGap, silent)
     }
@@ -127,7 +122,8 @@ extension FeedCursor {
         return FeedCursor(places: places, gone: self.gone)
     }
 
-    /// As text that fits a URL and a command line: 1, the cursor, and 4 bytes of their hash.
+    /// The cursor as text that is safe in URLs and command lines. It encodes the version 1, the cursor, and 4 bytes of
+    /// their hash.
     package var token: String {
         var writer = ByteWriter()
         writer.write(UInt64(1), self)

@@ -3,19 +3,19 @@ package import GyreCausality
 package import GyreRing
 package import NIOCore
 
-/// A part of a message or document about regions and feeds.
+/// A value that can be encoded in the messages and documents of regions and feeds.
 ///
-/// Numbers and flags are varints, node IDs have 8 bytes, and texts and bytes follow their length. An array follows its
-/// count, and an optional value follows a flag.
+/// Numbers and flags are varints, and node IDs have 8 bytes. Strings and bytes have a length prefix, arrays have a
+/// count prefix, and optional values are preceded by a flag.
 package protocol Field {
-    /// Appends one byte at least.
+    /// Appends the encoding, which must have at least one byte.
     func encode(into writer: inout ByteWriter)
     /// Reads what `encode` wrote.
     init(decoding reader: inout ByteReader) throws(DecodeError)
 }
 
 extension Field {
-    /// What `encode` appends, alone.
+    /// The encoding in a buffer of its own.
     package var fieldBytes: ByteBuffer {
         var writer = ByteWriter()
         self.encode(into: &writer)
@@ -31,12 +31,12 @@ extension Field {
 }
 
 extension ByteWriter {
-    /// Appends them in order.
+    /// Appends the fields in order.
     package mutating func write(_ fields: any Field...) { for field in fields { field.encode(into: &self) } }
 }
 
 extension ByteReader {
-    /// Reads the next one.
+    /// Reads the next field.
     package mutating func read<One: Field>() throws(DecodeError) -> One { try One(decoding: &self) }
 }
 

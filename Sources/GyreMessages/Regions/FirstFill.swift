@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// How far a region is with receiving the keys that another region had when the two were linked.
+/// A region's progress in receiving the keys that another region had when the two were linked.
 package struct FirstFill: Field, Hashable, Sendable {
     /// Of two reports, the one with the higher number wins. The numbers are stored and sent; never renumber them.
     package enum Stage: UInt64, Hashable, Sendable {
@@ -14,7 +14,6 @@ package struct FirstFill: Field, Hashable, Sendable {
     package let source: UInt64
     package let stage: Stage
 
-    /// Joins the parts.
     package init(source: UInt64, stage: Stage) {
         self.source = source
         self.stage = stage

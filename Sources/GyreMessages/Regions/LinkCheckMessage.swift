@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// What a cluster holds besides keys, as far as it matters for a new link. Pure value; all lists are sorted.
+/// The state of a cluster, other than its keys, that is checked before a new link. All lists are sorted.
 package struct LinkInventory: Field, Hashable, Sendable {
     /// The present and former nodes of the cluster and of the regions that it is linked with.
     package var nodes: [NodeID] = []

@@ -2,12 +2,11 @@ package import GyreBase
 package import GyreCausality
 package import GyreRing
 
-/// One run of a node, and the ceiling of dots that its disk had at the start.
+/// One run of a node, and the upper limit of the dots that were reserved on its disk when it started.
 package struct NodeIncarnation: Field, Hashable, Sendable {
     package var number: UInt64
     package var floor: UInt64
 
-    /// Joins the parts.
     package init(number: UInt64, floor: UInt64) {
         (self.number, self.floor) = (number, floor)
     }
@@ -19,27 +18,26 @@ package struct NodeIncarnation: Field, Hashable, Sendable {
     }
 }
 
-/// What each end of a connection between regions says first.
+/// The first message that each end sends on a connection between regions.
 package struct LinkHello: Field, Hashable, Sendable {
     package var node: NodeID
-    /// The name of its `RegionRecord`.
+    /// The `name` of the sender's `RegionRecord`.
     package var region: UInt64
     package var table: [RegionRecord]
     /// The region that an operator wants to add; empty otherwise.
     package var invites: String
     package var partitions: UInt64
-    /// What its program reads.
+    /// The newest format that the sender can read.
     package var format: UInt64
-    /// What the other end has to read.
+    /// The format that the receiver must be able to read.
     package var diskFormat: UInt64
-    /// The text of its `LinkAccess`.
+    /// The sender's `LinkAccess` as text.
     package var access: String
-    /// The last ones, this one at the end.
+    /// The sender's most recent incarnations, with the current one last.
     package var incarnations: [NodeIncarnation]
     /// Decides which of two connections between the same nodes stays.
     package var tieBreaker: UInt64
 
-    /// Joins the parts.
     package init(
         node: NodeID, region: UInt64, table: [RegionRecord], invites: String, partitions: UInt64, format: UInt64,
         diskFormat: UInt64, access: String, incarnations: [NodeIncarnation], tieBreaker: UInt64
@@ -63,13 +61,12 @@ package struct LinkHello: Field, Hashable, Sendable {
     }
 }
 
-/// A node as other regions reach it.
+/// The identity and address of a node, as known to other regions.
 package struct RemoteMember: Field, Hashable, Sendable {
     package var node: NodeID
     package var name: String
     package var address: String
 
-    /// Joins the parts.
     package init(node: NodeID, name: String, address: String) {
         (self.node, self.name, self.address) = (node, name, address)
     }
@@ -81,15 +78,14 @@ package struct RemoteMember: Field, Hashable, Sendable {
     }
 }
 
-/// A region in the eyes of one of its nodes.
+/// A region as one of its nodes sees it.
 package struct RegionView: Field, Hashable, Sendable {
-    /// What its members must agree on in a round of tombstones.
+    /// A hash of the state on which the region's members must agree in a round of tombstone collection.
     package var hash: UInt64
-    /// The owners that reads go to.
+    /// The ring that determines which owners are read.
     package var ring: RingState
     package var members: [RemoteMember]
 
-    /// Joins the parts.
     package init(hash: UInt64, ring: RingState, members: [RemoteMember]) {
         (self.hash, self.ring, self.members) = (hash, ring, members)
     }
@@ -101,13 +97,12 @@ package struct RegionView: Field, Hashable, Sendable {
     }
 }
 
-/// A record of a batch that too few disks have.
+/// A record of a batch that was not stored on enough replicas.
 package struct Unmerged: Field, Hashable, Sendable {
     package var place: UInt64
-    /// How far the receiver has the journal, where a tail did not go on from there.
+    /// The end of the receiver's journal, if the record was a tail that did not continue it.
     package var behind: JournalMark?
 
-    /// Joins the parts.
     package init(place: UInt64, behind: JournalMark?) {
         (self.place, self.behind) = (place, behind)
     }
@@ -119,21 +114,20 @@ package struct Unmerged: Field, Hashable, Sendable {
     }
 }
 
-/// One node's part of the figures of a link.
+/// One node's contribution to the statistics of a link.
 package struct LinkShare: Field, Hashable, Sendable {
     package var region: UInt64
-    /// In milliseconds.
+    /// The replication lag in milliseconds.
     package var lag: UInt64
-    /// Of names in its log.
+    /// The size of the key names that are waiting in the node's log.
     package var bytes: UInt64
-    /// Partitions.
+    /// The number of partitions that still have to be compared.
     package var uncompared: UInt64
-    /// Keys.
+    /// The number of large keys whose replication is rate-limited.
     package var paced: UInt64
-    /// Why it has no connection to some node there; empty where it has all.
+    /// Why the node is not connected to some node of the other region; empty if it is connected to all.
     package var fault: String
 
-    /// Joins the parts.
     package init(region: UInt64, lag: UInt64, bytes: UInt64, uncompared: UInt64, paced: UInt64, fault: String) {
         (self.region, self.lag, self.bytes, self.uncompared) = (region, lag, bytes, uncompared)
         (self.paced, self.fault) = (paced, fault)
@@ -159,7 +153,6 @@ package struct LinkBacklog: Field, Hashable, Sendable {
     /// The bytes of records that it has sent since it started.
     package var sentBytes: UInt64
 
-    /// Joins the parts.
     package init(lagMilliseconds: UInt64, uncompared: UInt64, sentBytes: UInt64) {
         self.lagMilliseconds = lagMilliseconds
         self.uncompared = uncompared
@@ -175,17 +168,16 @@ package struct LinkBacklog: Field, Hashable, Sendable {
     }
 }
 
-/// What members tell each other every second while the change log runs.
+/// The heartbeat that members send each other every second while the change log is active.
 package struct RegionBeat: Field, Hashable, Sendable {
-    /// A hash.
+    /// The hash of the sender's table of regions.
     package var table: UInt64
-    /// For so many milliseconds readers of the feed are waited for.
+    /// For how many more milliseconds the change log is kept for readers of the feed.
     package var watchedFor: UInt64
-    /// Grows when a write may be in no log that is being sent.
+    /// Incremented when a write may be missing from all logs that are being sent.
     package var losses: UInt64
     package var links: [LinkShare]
 
-    /// Joins the parts.
     package init(table: UInt64, watchedFor: UInt64, losses: UInt64, links: [LinkShare]) {
         (self.table, self.watchedFor, self.losses, self.links) = (table, watchedFor, losses, links)
     }

@@ -8,41 +8,43 @@ package import GyreBase
 package enum RegionMessage: Field, Hashable, Sendable {
     /// The first message of each end.
     case hello(LinkHello)
-    /// The last one; with `by`, that region has removed the receiver's.
+    /// The last message on a refused connection. If `by` is set, that region has removed the receiver's region.
     case refused(reason: String, by: UInt64?)
-    /// All regions, and the name of the sender's.
+    /// The records of all regions, and the name of the sender's region.
     case table(region: String, [RegionRecord])
-    /// Sent at first, and when it has changed.
+    /// The sender's view of its region. It is sent at the start and after each change.
     case view(RegionView)
-    /// Every second: the monotonic time, the latest date, the ceiling of dots, and the hash of the table.
+    /// Sent every second with the monotonic time, the latest timestamp, the upper limit of reserved dots, and the hash
+    /// of the table.
     case ping(sent: UInt64, date: UInt64, ceiling: UInt64, table: UInt64)
-    /// Its answer, with the time of that cluster.
+    /// The answer to `ping`, with the sender's cluster time.
     case pong(sent: UInt64, wall: UInt64)
-    /// Merge these, and replicate them to their other owners.
+    /// Merge these records, and replicate them to their other owners.
     case records(tag: UInt64, [NamedRecord])
-    /// Its answer.
+    /// The answer to `records`. `but` lists the records that were not merged.
     case merged(tag: UInt64, but: [Unmerged])
-    /// To any node whose table has that hash: learn of these homes, end the writes under way, and say when all other regions have them.
+    /// Asks a node whose table has this hash to merge `homes`, finish its writes in flight, and answer when all other
+    /// regions have those writes.
     case flush(tag: UInt64, table: UInt64, homes: [BucketRecord])
-    /// Its answer.
+    /// The answer to `flush`.
     case flushed(tag: UInt64)
-    /// Inside a region.
+    /// The heartbeat between members of one region.
     case beat(RegionBeat)
-    /// Inside a region; the cursor has the receiver's place at most.
+    /// Reads the change log of a member of the same region. The cursor contains only the receiver's position, if any.
     case readLog(tag: UInt64, FeedRequest)
-    /// Its answer; no names where some are lost.
+    /// The answer to `readLog`. `names` is nil if some changes were lost.
     case logRead(tag: UInt64, FeedPlace, names: [ObjectName]?)
-    /// The last message to a copy: the receiver's region must unlink itself. This and the following ones need
+    /// The last message to a copied cluster, which must then unlink itself. This and the following cases need
     /// `FormatVersion.clusterIdentity`.
     case copyRefused(reason: String, by: UInt64, RemovalCause)
     /// A part of the check before a first link.
     case check(LinkCheckMessage)
     /// Asks what the receiver has not yet sent to the sender's region.
     case askBacklog(tag: UInt64)
-    /// Its answer.
+    /// The answer to `askBacklog`.
     case backlog(tag: UInt64, LinkBacklog)
-    /// As `records`, but the receiver may replay the journals that are not at the places `exact`. This and the following
-    /// ones need `FormatVersion.regionReplay`.
+    /// Like `records`, but the receiver may replay journals, except those at the indices in `exact`. This and the
+    /// following cases need `FormatVersion.regionReplay`.
     case changes(tag: UInt64, [NamedRecord], exact: [UInt64])
     /// As `merged`, if some of the records that were not merged are tails with a gap before them.
     case mergedWithGaps(tag: UInt64, but: [Unmerged], [JournalGap])

@@ -1,34 +1,34 @@
 package import GyreBase
 
-/// What all nodes of all linked regions know of one region. Pure value.
+/// The record of one region, which is replicated to all nodes of all linked regions.
 package struct RegionRecord: GossipedRecord, Field {
-    /// Removed regions count too.
+    /// The maximum number of records, including those of removed regions.
     package static let countMax = 1_024
-    /// So many regions can be linked, and so many addresses are kept of each.
+    /// The maximum number of linked regions, and of seed addresses for each region.
     package static let (linkedMax, seedsMax) = (16, 8)
     package static let encodedBytesMin = 7
     package static let disorder = DecodeError.invalid(field: "region order")
 
-    /// Tells the cluster from others that have or had the same `region`.
+    /// A number that distinguishes this cluster from others that have or had the same `region` name.
     package let name: UInt64
-    /// What people call it.
+    /// The human-readable name of the region.
     package let region: String
     /// Nil while the region is linked.
     package var removal: RemovalCause?
-    /// Where it is looked for while none of its nodes answers, and how often that was said.
+    /// The addresses to try while none of the region's nodes answers, and the version of that list.
     package var (seeds, seedsVersion): ([String], UInt64)
-    /// Its removed members, sorted: nobody may listen to them.
+    /// The removed members of the region, sorted. Their messages must be ignored.
     package var banned: [NodeID] = []
 
-    /// A linked one.
+    /// Creates the record of a linked region.
     package init(name: UInt64, region: String, seeds: [String]) {
         (self.name, self.region, self.seeds, self.seedsVersion) = (name, region, seeds, 0)
     }
 
-    /// Whether the region is unlinked for good.
+    /// Whether the region is permanently unlinked.
     package var isRemoved: Bool { self.removal != nil }
 
-    /// Why a text cannot name a region; nil where it can.
+    /// Returns why `text` is not a valid region name, or nil if it is valid.
     package static func objection(toName text: String) -> String? {
         let isName =
             (1...32).contains(text.utf8.count)

@@ -23,7 +23,7 @@ package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
         }
     }
 
-    /// A sentence about `region` for people.
+    /// A human-readable sentence that explains the removal of `region`.
     package func text(for region: String) -> String {
         switch self {
         case .removed: "region \(region) was removed"

@@ -14,12 +14,9 @@ package struct ReplayRequest: Sendable {
         case joinSiblingsAfterDelete
     }
 
-    /// The key.
     package let name: ObjectName
-    /// What to do with it.
     package let action: Action
 
-    /// Joins the two.
     package init(_ name: ObjectName, _ action: Action) {
         self.name = name
         self.action = action
@@ -30,7 +27,7 @@ package struct ReplayRequest: Sendable {
 package enum ReplayOutcome: Equatable, Sendable {
     /// The result is on a majority of the owners.
     case stored
-    /// The key already had all of it.
+    /// The key already contained all the writes.
     case known
     /// The entries depend on writes that the key, which has this context, does not have.
     case lacksWrites(VersionVector)
@@ -47,7 +44,6 @@ package struct JournalGap: Field, Hashable, Sendable {
     /// The writes that the receiver has.
     package let context: VersionVector
 
-    /// Joins the two.
     package init(place: UInt64, context: VersionVector) {
         self.place = place
         self.context = context

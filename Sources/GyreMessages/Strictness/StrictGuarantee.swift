@@ -46,21 +46,20 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
         }
     }
 
-    /// The state with its reason, for people.
+    /// The state and its reason as human-readable text.
     package var text: String {
         guard let reason = self.reason else { return "in force" }
         return self.isWaiting ? "waiting for \(reason)" : "off (\(reason))"
     }
 }
 
-/// What a bucket's properties amount to on the answering node, given the settings and the size of the cluster.
+/// The effective strictness of a bucket on the answering node, given the settings and the size of the cluster.
 package struct BucketStrictness: Hashable, Sendable {
     /// Whether fallbacks may stand in for the bucket's owners.
     package let isSloppy: Bool
     /// The state of the strict guarantee.
     package let guarantee: StrictGuarantee
 
-    /// Joins the two.
     package init(isSloppy: Bool, guarantee: StrictGuarantee) {
         self.isSloppy = isSloppy
         self.guarantee = guarantee

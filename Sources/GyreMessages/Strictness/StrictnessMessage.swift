@@ -6,7 +6,7 @@ package enum StrictnessMessage: Hashable, Sendable {
     case progress(SwitchProgress)
 }
 
-/// How far one node has come with switching buckets to strict keys.
+/// One node's progress in switching buckets to strict keys.
 package struct SwitchProgress: Hashable, Sendable {
     /// The steps of a round. A node begins a step when all members have finished the previous one.
     package enum Stage: UInt8, Comparable, Sendable {

@@ -13,7 +13,7 @@ package struct StrictnessRecord: Hashable, Sendable {
         case bucket(BucketName)
     }
 
-    /// How far the switch of a bucket to strict keys has come.
+    /// The progress of a bucket's switch to strict keys.
     package enum Phase: UInt64, CaseIterable, Sendable {
         /// Some node may write the bucket without ballots.
         case notStrict = 0
@@ -23,10 +23,10 @@ package struct StrictnessRecord: Hashable, Sendable {
         case inForce = 2
     }
 
-    /// The largest counter. It is out of reach, and stands for off and for `Phase.notStrict`.
+    /// The largest counter, which is never reached in practice. It means off for the setting, and `Phase.notStrict` for
+    /// a bucket.
     package static let counterMax: UInt64 = 6 << 59
 
-    /// The subject.
     package let name: Name
     /// 0 stands for a record that was never written.
     package let counter: UInt64

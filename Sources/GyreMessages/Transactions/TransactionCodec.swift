@@ -16,7 +16,8 @@ extension TransactionID {
 }
 
 extension DiskNeed {
-    /// Appends it as the last field of a message. An addition has no byte, which is the form that older programs read.
+    /// Appends the need as the last field of a message. `addition` is omitted, so that older nodes can read the
+    /// message.
     package func encodeLast(into writer: inout ByteWriter) {
         if self != .addition { writer.writeInteger(self.rawValue) }
     }
@@ -96,7 +97,7 @@ extension TransactionMessage {
         }
     }
 
-    /// Appends the kind, then the parts in the order of the declaration.
+    /// Appends the kind, then the fields in declaration order.
     package func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.kind.rawValue)
         switch self {
@@ -180,13 +181,13 @@ extension TransactionMessage {
 }
 
 extension TransactionRecord {
-    /// Which of the two records of a transaction it is.
+    /// The two kinds of record that a transaction can have.
     package enum Kind: UInt8 {
         // On disk; never renumber.
         case entry = 1
         case decision = 2
 
-        /// Where the record lies within its table: the transaction, then the kind.
+        /// The key of the record in its table: the transaction ID, then the kind.
         package func key(of id: TransactionID) -> ByteBuffer {
             var writer = ByteWriter(capacity: 17)
             id.encode(into: &writer)
@@ -197,10 +198,10 @@ extension TransactionRecord {
 
     private static let version: UInt8 = 1
 
-    /// Its kind.
     package var kind: Kind { if case .entry = self { .entry } else { .decision } }
 
-    /// The version, the parts in the order of the declaration, and a hash of these bytes whose seed is the transaction's number.
+    /// Encodes the version, the fields in declaration order, and a hash of those bytes seeded with the transaction's
+    /// number.
     package func value(of id: TransactionID) -> ByteBuffer {
         var writer = ByteWriter(capacity: 256)
         writer.writeInteger(Self.version)

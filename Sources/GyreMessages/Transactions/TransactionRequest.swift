@@ -1,11 +1,11 @@
 package import GyreBase
 package import GyreCausality
 
-/// How large one transaction may be.
+/// The size limits of one transaction.
 package enum TransactionLimits {
-    /// The most keys that it locks.
+    /// The maximum number of keys that a transaction locks.
     package static let keysMax = 16_384
-    /// The most bytes of records that it writes.
+    /// The maximum total size of the records that a transaction writes.
     package static let bytesMax = 64 << 20
 }
 
@@ -13,13 +13,14 @@ package enum TransactionLimits {
 ///
 /// The reply is `stored` or a failure. After `exists` nothing has happened, and another attempt may succeed.
 package enum TransactionRequest: Sendable {
-    /// Begins a transaction, and locks these sorted keys. A get whose `lock` is this name then reads one of them. Fails with `timeout` where a key
-    /// stays locked by others. With `defersValidation`, a read may return a stale record, and the commit then fails with
-    /// `conflict`.
+    /// Begins a transaction and locks these keys, which must be sorted. A get whose `lock` is this ID can then read
+    /// them. Fails with `timeout` if a key stays locked by another request. With `defersValidation`, a read may return
+    /// a stale record, and the commit then fails with `conflict`.
     case begin(RequestID, [ObjectName], defersValidation: Bool = false)
-    /// Locks further keys. They are out of order, so it waits for nobody who might wait for it.
+    /// Locks more keys. They are out of lock order, so to avoid deadlock it never waits for a request that might wait
+    /// for it.
     case extend(RequestID, [ObjectName])
-    /// Does all writes or none, if the locks still stand.
+    /// Applies all writes atomically, if the locks are still held.
     case commit(RequestID, [WriteRequest])
     /// Confirms the reads of a transaction that will not commit, if their validation was deferred.
     case validate(RequestID)
@@ -35,13 +36,12 @@ package enum TransactionShortfall: Sendable {
     case notAtomic
 }
 
-/// What a read has found under a key, without the value. Pure value.
+/// The version of a key that a read has found, without the value.
 package struct KeyVersion: Hashable, Sendable {
-    /// Names the value that was shown; nil for none.
+    /// The dot of the value that the read returned; nil if there was no value.
     package let stamp: Dot?
-    /// All writes until then, also those that were deleted or are hidden.
+    /// All writes up to the read, including deleted and hidden ones.
     package let context: VersionVector
 
-    /// Joins the two.
     package init(stamp: Dot?, context: VersionVector) { (self.stamp, self.context) = (stamp, context) }
 }
