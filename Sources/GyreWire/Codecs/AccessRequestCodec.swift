@@ -30,7 +30,7 @@ extension UserChange {
         static let removeSecret: UInt8 = 11
     }
 
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     private func encode(into buffer: inout ByteWriter) {
         switch self {
         case .enable: buffer.writeInteger(Kind.enable)
@@ -95,7 +95,6 @@ extension UserChange {
 }
 
 extension AccessMode {
-    /// Reads the number.
     fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
         guard let mode = AccessMode(rawValue: try buffer.readFixed()) else { throw .invalid(field: "access mode") }
         self = mode
@@ -119,7 +118,7 @@ extension AccessRequest {
         static let change: UInt8 = 5
     }
 
-    /// Appends the kind, then the parts in the order of the declaration, but for the changes, which come last.
+    /// Appends the kind, then the fields in declaration order, except that the changes come last.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .mode: buffer.writeInteger(Kind.mode)
@@ -157,7 +156,7 @@ extension AccessRequest {
 /// Each user in an access response consists of the user name, u8 flags (1 enabled, 2 has rules), the u8 number of
 /// secrets, the grants, and the rules if the user has any.
 extension AccessReport {
-    /// Appends the mode, then the users: name, 1 if enabled plus 2 if it has rules, how many secrets, grants, and those rules.
+    /// Appends the mode, followed by the users.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeInteger(self.mode.rawValue)
         try buffer.writeCount(self.users.count, countMax: UserRecord.countMax)

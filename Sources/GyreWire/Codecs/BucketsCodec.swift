@@ -31,7 +31,7 @@ extension BucketChange {
         static let off: UInt8 = 2
     }
 
-    /// Appends the property, then its value; what is unset is 0.
+    /// Appends the property, then its value. An unset value is encoded as 0.
     private func encode(into buffer: inout ByteWriter) {
         func write(_ kind: UInt8, _ size: QuorumSize) {
             buffer.writeInteger(kind)

@@ -4,7 +4,7 @@ import GyreMessages
 import NIOCore
 
 extension ClearRequest {
-    /// Appends bucket, prefix, moment, position, and the end behind a flag.
+    /// Appends the bucket, prefix, moment, position and optional end.
     func encode(into buffer: inout ByteWriter) {
         buffer.writeCounted(self.bucket)
         buffer.writeCounted(self.prefix)
@@ -24,7 +24,7 @@ extension ClearRequest {
 }
 
 extension ClearedKeys {
-    /// Appends the count, then the position behind a flag.
+    /// Appends the count and the optional position.
     func encode(into buffer: inout ByteWriter) {
         buffer.writeVarint(self.deleted)
         buffer.writePosition(self.next)

@@ -6,7 +6,7 @@ import NIOCore
 /// In a transaction, a read consists of a name, an optional dot and a context. A write consists of a name and a flag
 /// that is 1 for a put. A put continues with an optional varint TTL in ms, metadata and a counted value.
 extension ClientCommit {
-    /// Appends the reads (name, optional stamp, context), then the writes (name, and for a put optional TTL, metadata, value).
+    /// Appends the list of reads, then the list of writes.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeCount(self.reads.count, countMax: TransactionLimits.keysMax)
         for read in self.reads {
@@ -30,7 +30,7 @@ extension ClientCommit {
         }
     }
 
-    /// Reads what `encode` wrote; the values are slices.
+    /// Reads what `encode` wrote. The values are slices of the buffer.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         var reads: [Read] = []
         let readCount = try buffer.readCount(countMax: TransactionLimits.keysMax, elementBytesMin: 6)

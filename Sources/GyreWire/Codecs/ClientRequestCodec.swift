@@ -31,6 +31,9 @@ import NIOCore
 /// - 0x23 relay: node, a request for that node (type 4, 10, 0x11 to 0x13, 0x20, 0x22 or 0x25)
 /// - 0x24 key operation: name, quorums R, PR, W and PW, flag locks, optional u32 read timeout in ms, operation
 /// - 0x25 cut: cut request
+/// - 0x26 put with `ifUnchanged` (format 26): as 1
+/// - 0x27 delegable put (format 26): as 1
+/// - 0x28 delegable delete (format 26): as 3
 ///
 /// Several requests share these fields:
 ///
@@ -68,13 +71,14 @@ extension ClientRequest {
         static let relay: UInt8 = 0x23
         static let operate: UInt8 = 0x24
         static let cut: UInt8 = 0x25
-        // Since `FormatVersion.openPromises`. These have the layout of `put` or `delete`, which has no free flag bit.
+        // Since `FormatVersion.openPromises`. These have the layout of `put` or `delete`. They are separate kinds
+        // because no flag bit is free.
         static let putIfUnchanged: UInt8 = 0x26
         static let delegablePut: UInt8 = 0x27
         static let delegableDelete: UInt8 = 0x28
     }
 
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .write(.put(let put)):
@@ -207,7 +211,7 @@ extension ClientRequest {
         case Kind.inquire:
             let topic = Inquiry.Topic(rawValue: try buffer.readFixed())
             self = .admin(.inquire(Inquiry(topic: topic, body: try buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))))
-        // One within another would take the stack.
+        // Nested relays are refused, because they could overflow the stack.
         case Kind.relay where !isRelayed:
             let node = try buffer.readNode()
             guard case .admin(let request) = try Self(decoding: &buffer, isRelayed: true), request.mayBeRelayed else {
@@ -237,9 +241,9 @@ extension PutRequest {
         // On the wire; never renumber.
         static let ifAbsent: UInt8 = 0x01
         static let timeToLive: UInt8 = 0x02
-        /// Only from node to node, and to those of `FormatVersion.locks`.
+        /// Sent in puts that are forwarded to nodes of `FormatVersion.locks` or later, and by `gyre restore`.
         static let time: UInt8 = 0x04
-        /// Only to nodes of `FormatVersion.safeguards`.
+        /// Sent only to nodes of `FormatVersion.safeguards` or later.
         static let skipsClientLimits: UInt8 = 0x20
         /// The two bits of the `DiskNeed`, from `FormatVersion.safeguards` on.
         static let diskNeed: UInt8 = 0x18
@@ -248,7 +252,8 @@ extension PutRequest {
         static let plainSet: UInt8 = 0x80
     }
 
-    /// Appends id, name, seen, flags, W, PW, time to live in milliseconds, hybrid time, cluster and ballot if their flags are set, metadata, value.
+    /// Appends the ID, name, seen, flags, W and PW. The TTL, hybrid time, cluster ID and ballot follow if their flags
+    /// are set. The metadata and the value come last.
     func encode(into buffer: inout ByteWriter) {
         self.id.encode(into: &buffer)
         self.name.encode(into: &buffer)
@@ -272,7 +277,7 @@ extension PutRequest {
         buffer.writeCounted(self.value)
     }
 
-    /// Reads what `encode` wrote; the value is a slice.
+    /// Reads what `encode` wrote. The value is a slice of the buffer.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let id = try RequestID(decoding: &buffer)
         let name = try ObjectName(decoding: &buffer)

@@ -48,7 +48,7 @@ extension ClientResponse {
         static let cut: UInt8 = 0x25
     }
 
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .stored(let context, let acks, let needed):
@@ -113,7 +113,7 @@ extension ClientResponse {
         }
     }
 
-    /// Reads what `encode` wrote; the record is a slice, not looked into.
+    /// Reads what `encode` wrote. The record is a slice of the buffer, and is not decoded.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.stored:
@@ -176,7 +176,7 @@ extension LocationReport {
 /// 3. the stored hints: list (≤ 1,024) of (target node, varint count, varint bytes, varint age in ms)
 /// 4. the counters: list (≤ 1,024) of (text name (≤ 128), varint value)
 extension StatusReport {
-    /// Appends me, cluster, Q, N, ring epoch, ring hash, keys, disk bytes, members with their slots, hints, counters.
+    /// Appends the fields in the order listed above.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeNode(self.me)
         try buffer.writeText(self.cluster, bytesMax: WireLimits.clusterBytesMax)

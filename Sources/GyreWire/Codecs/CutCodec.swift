@@ -2,7 +2,7 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// The most partitions of a ring.
+/// The maximum number of partitions in a ring.
 private let partitionsMax = 65_536
 /// The longest key of a transaction's record.
 private let transactionKeyBytesMax = 64
@@ -24,7 +24,7 @@ extension CutRequest {
         case view = 2
     }
 
-    /// Appends the kind, then the parts in the order of the declaration.
+    /// Appends the kind, then the fields in declaration order.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .take(let limit, let excluded):
@@ -124,7 +124,7 @@ extension CutResponse {
         case partitions = 6
     }
 
-    /// Appends the kind, then the parts in the order of the declaration.
+    /// Appends the kind, then the fields in declaration order.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .report(let report):
@@ -244,7 +244,7 @@ extension CutMessage {
         case cancel = 8
     }
 
-    /// Appends the kind, then the parts in the order of the declaration.
+    /// Appends the kind, then the fields in declaration order.
     func encode(into buffer: inout ByteWriter) {
         switch self {
         case .probe(let ring):

@@ -31,7 +31,7 @@ extension ExchangeQuestion {
         static let gatedRoot: UInt8 = 8
     }
 
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .root(let root):
@@ -62,7 +62,7 @@ extension ExchangeQuestion {
         }
     }
 
-    /// Reads what `encode` wrote; records are slices, not looked into.
+    /// Reads what `encode` wrote. Records are slices of the buffer, and are not decoded.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.root: self = .root(try buffer.readFixed(as: UInt64.self))
@@ -114,10 +114,10 @@ extension ExchangeAnswer {
         static let objects: UInt8 = 10
     }
 
-    /// The most words in one answer: all leaves of a partition.
+    /// The maximum number of hashes in one answer, which is the number of leaves of a partition.
     private static let wordsMax = 1_024
 
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .same: buffer.writeInteger(Kind.same)
@@ -153,7 +153,7 @@ extension ExchangeAnswer {
         }
     }
 
-    /// Reads what `encode` wrote; records are slices, not looked into.
+    /// Reads what `encode` wrote. Records are slices of the buffer, and are not decoded.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.same: self = .same
@@ -197,7 +197,7 @@ extension RepairMessage {
         static let missed: UInt8 = 4
     }
 
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .start(let request):
@@ -237,7 +237,7 @@ extension RepairMessage {
 
 /// On the wire: u64 ID, flag dry run, optional u32 partition, optional counted bucket (≤ 255), optional node.
 extension RepairRequest {
-    /// Appends id, dry, then partition, bucket and node, each behind a flag.
+    /// Appends the ID, the dry-run flag, and the optional partition, bucket and node.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeInteger(self.id)
         buffer.writeFlag(self.isDry)
@@ -291,7 +291,7 @@ extension RepairCounts {
 /// An inspection consists of the counted record without its values, u64 digest, u64 bytes, flag corrupt, a list (≤ 255)
 /// of the nodes for which the sender stores hints, and an optional u64 leaf hash.
 extension Inspection {
-    /// Appends heads, digest, bytes, corrupt, targets of hints, and the leaf behind a flag.
+    /// Appends the heads, digest, size, corrupt flag, targets of hints, and the optional leaf hash.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeCounted(self.heads)
         buffer.writeInteger(self.digest)
@@ -303,7 +303,7 @@ extension Inspection {
         if let leaf = self.leaf { buffer.writeInteger(leaf) }
     }
 
-    /// Reads what `encode` wrote; the heads are a slice, not looked into.
+    /// Reads what `encode` wrote. The heads are a slice of the buffer, and are not decoded.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init()
         self.heads = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)

@@ -38,7 +38,7 @@ extension Failure {
         static let denied: UInt8 = 10
     }
 
-    /// Reasons that stand for a cause. Programs of all versions compare them, so they must never change.
+    /// Fixed reasons that identify a cause. Programs of all versions compare them, so they must never change.
     private enum Reason {
         static let longList = "the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client"
         static let missingSegment =
@@ -51,7 +51,7 @@ extension Failure {
         static let bucket = "; bucket "
     }
 
-    /// Appends the kind, then its numbers; a reason that is too long is cut.
+    /// Appends the kind, followed by its fields. A reason that is too long is truncated.
     func encode(into buffer: inout ByteWriter) {
         switch self {
         case .unavailable(let needed, let got):
@@ -113,7 +113,7 @@ extension Failure {
         }
     }
 
-    /// The cause that the reason of a bad request stands for.
+    /// Recovers the cause from the reason of a bad request.
     private init(reason: String) {
         if reason == Reason.longList {
             self = .longList

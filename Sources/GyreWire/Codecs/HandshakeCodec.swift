@@ -3,8 +3,8 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-// These two payloads never change, not even with a newer protocol version: they are what two versions agree on a third
-// with. What a later version has to add, it says in new kinds of role and reply, or after the handshake.
+// The payloads of `Hello` and `HelloReply` never change, because nodes of different versions use them to negotiate a
+// common version. Later versions add new kinds of role and reply, or send more after the handshake.
 
 /// The role on the wire, by type:
 ///
@@ -72,7 +72,7 @@ extension HelloReply {
         static let welcomeWithID: UInt8 = 4
     }
 
-    /// Appends the kind of reply, then what belongs to it.
+    /// Appends the kind of reply, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .welcome(let version, let cluster, let node):

@@ -17,7 +17,7 @@ extension KeyOperationRequest {
         try self.operation.encode(into: &buffer)
     }
 
-    /// Reads what `encode` wrote; names and values are slices.
+    /// Reads what `encode` wrote. Names and values are slices of the buffer.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init(.increment(by: 0), on: try ObjectName(decoding: &buffer))
         self.reads = try QuorumSize(decoding: &buffer)
@@ -97,7 +97,7 @@ extension MemberEdit {
         static let removeFields: UInt8 = 7
     }
 
-    /// Appends the kind, the name, and then what else belongs to the kind.
+    /// Appends the kind, the name, and then the other fields of that kind.
     fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .add(let member):
@@ -184,7 +184,7 @@ extension KeyOutcome {
         }
     }
 
-    /// Reads what `encode` wrote; names and values are slices.
+    /// Reads what `encode` wrote. Names and values are slices of the buffer.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.incremented: self = .incremented(sum: try buffer.readSigned())

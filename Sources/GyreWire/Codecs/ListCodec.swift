@@ -3,7 +3,7 @@ import GyreMessages
 import NIOCore
 
 extension ListRequest {
-    /// Appends the bucket behind a flag, prefix, position, limit.
+    /// Appends the optional bucket, the prefix, the position and the limit.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeFlag(self.bucket != nil)
         if let bucket = self.bucket { buffer.writeCounted(bucket) }
@@ -22,14 +22,14 @@ extension ListRequest {
 }
 
 extension ListedNames {
-    /// Appends the names, each counted, then the position behind a flag.
+    /// Appends the names, each with a length prefix, and then the optional position.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeCount(self.names.count, countMax: Self.countMax)
         for name in self.names { buffer.writeCounted(name) }
         buffer.writePosition(self.next)
     }
 
-    /// Reads what `encode` wrote; names are slices.
+    /// Reads what `encode` wrote. Names are slices of the buffer.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let count = try buffer.readCount(countMax: Self.countMax, elementBytesMin: 1)
         var names: [ByteBuffer] = []
@@ -52,7 +52,7 @@ extension ListQuestion {
         static let groups: UInt8 = 2
     }
 
-    /// Appends position, last token, the bucket behind a flag, prefix, and the scope where it is not everything.
+    /// Appends the position, last token, optional bucket, prefix and scope. The scope is omitted if it is `held`.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeInteger(self.from.rawValue)
         buffer.writeInteger(self.last.rawValue)
@@ -109,7 +109,7 @@ extension ListAnswer {
         static let refused: UInt8 = 2
     }
 
-    /// Appends the kind, then the objects with their records and the position behind a flag.
+    /// Appends the kind. For a page, the objects with their records and the optional position follow.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .page(let entries, let next):
@@ -124,7 +124,7 @@ extension ListAnswer {
         }
     }
 
-    /// Reads what `encode` wrote; records are slices, not looked into.
+    /// Reads what `encode` wrote. Records are slices of the buffer, and are not decoded.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.page:
@@ -144,7 +144,7 @@ extension ListAnswer {
 }
 
 extension ByteWriter {
-    /// Appends a position behind a flag.
+    /// Appends an optional position, preceded by a presence flag.
     mutating func writePosition(_ position: ListPosition?) {
         self.writeFlag(position != nil)
         if let position { self.writeInteger(position.rawValue) }
@@ -152,7 +152,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Reads a position that is always there.
+    /// Reads a position that has no presence flag.
     mutating func readPosition() throws(DecodeError) -> ListPosition {
         guard let position = ListPosition(rawValue: try self.readFixed(as: UInt64.self)) else {
             throw .invalid(field: "position")

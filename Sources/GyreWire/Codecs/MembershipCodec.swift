@@ -3,7 +3,7 @@ package import GyreMembership
 import NIOCore
 
 extension PeerAddress {
-    /// Appends the host, counted, and the port.
+    /// Appends the host with a length prefix, and then the port.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeText(self.host, bytesMax: PeerAddress.hostBytesMax)
         buffer.writeInteger(self.port)
@@ -20,13 +20,13 @@ extension PeerAddress {
 /// incarnation, u8 liveness, text software version, and a list (≤ 16) of labels. Each label is a text name and a text
 /// value, and the labels are sorted by name. Every field must be within the limits of `MemberRecord`.
 extension MemberRecord {
-    /// The fewest bytes of an encoded record, one byte for each counted text that may be empty.
+    /// The minimum encoded size of a record. Each text that may be empty takes one byte.
     static let encodedBytesMin = 8 + 2 + 4 + 1 + 1 + 1 + 1 + 1 + 1 + 1 + 1
 
-    /// Appends the record; refuses one that is not within its limits, because every receiver would.
+    /// Appends the record. Throws if it exceeds its limits, because every receiver would refuse it.
     ///
-    /// Shape: node, name, address, zone, weight (varint), state, record version (varint), incarnation (varint), liveness,
-    /// software version, labels.
+    /// The fields are node, name, address, zone, weight (varint), state, record version (varint), incarnation (varint),
+    /// liveness, software version and labels.
     package func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         do { _ = try self.validated() } catch { throw .invalid(field: "member record") }
         buffer.writeInteger(self.node.rawValue)
@@ -95,7 +95,7 @@ extension MemberRecord {
 }
 
 extension Accusation {
-    /// The fewest bytes of an encoded accusation.
+    /// The minimum encoded size of an accusation.
     static let encodedBytesMin = 8 + 8 + 1
 
     /// Appends the accused node, the accuser and the incarnation (varint).
@@ -134,7 +134,7 @@ extension MembershipMessage {
         static let accusations: UInt8 = 7
     }
 
-    /// Appends the kind, then what belongs to it; a list of records comes last.
+    /// Appends the kind, followed by its fields. A list of records comes last.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .ping(let sequence, let gossip):

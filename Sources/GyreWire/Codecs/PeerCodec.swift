@@ -38,6 +38,7 @@ import NIOCore
 /// - 0x3F region: messages of links and the change feed
 /// - 0x40 strictness: the `strict-redis` setting and the switch of buckets to strict keys
 /// - 0x41 cut: u64 attempt, cut message
+/// - 0x42 clockProbe (format 26): u64 tag, clock probe
 ///
 /// Some of these need an explanation:
 ///
@@ -89,7 +90,7 @@ extension PeerMessage {
         }
     }
 
-    /// Appends the tag if there is one, then the parts in the order of the declaration.
+    /// Appends the tag if there is one, then the fields in declaration order.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         if let tag = self.tag { buffer.writeInteger(tag) }
         switch self {
@@ -183,7 +184,7 @@ extension PeerMessage {
         try message.encode(into: &buffer)
     }
 
-    /// Reads what `encode` wrote; `kind` is that of the frame, never one of a handshake or of a client.
+    /// Reads what `encode` wrote. `kind` is the kind of the frame, which must not be a handshake or client frame.
     init(kind: FrameKind, decoding buffer: inout ByteReader) throws(DecodeError) {
         switch kind {
         case .membership: self = .membership(try MembershipMessage(decoding: &buffer))
@@ -304,7 +305,7 @@ extension LockMessage {
         static let floor: UInt8 = 12
     }
 
-    /// Appends the kind, then the parts in the order of the declaration.
+    /// Appends the kind, then the fields in declaration order.
     func encode(into buffer: inout ByteWriter) {
         switch self {
         case .acquire(let tag, let milliseconds, let name):
@@ -384,7 +385,7 @@ extension FetchOutcome {
         static let overloaded: UInt8 = 5
     }
 
-    /// Appends the kind, what belongs to it, and the promised ballot (16 bytes) unless it is zero.
+    /// Appends the kind, its fields, and the promised ballot (16 bytes) unless it is zero.
     func encode(promised: WriteBallot, into buffer: inout ByteWriter) {
         switch self {
         case .record(let record):
@@ -400,7 +401,7 @@ extension FetchOutcome {
         if promised > .zero { promised.encode(into: &buffer) }
     }
 
-    /// Reads what `encode` wrote before the ballot; the record is a slice, not looked into.
+    /// Reads what `encode` wrote before the ballot. The record is a slice of the buffer, and is not decoded.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.record: self = .record(try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax))

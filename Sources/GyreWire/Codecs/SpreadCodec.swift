@@ -8,7 +8,7 @@ private enum Kind {
 }
 
 extension GossipMessage {
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .digest(let hash):

@@ -9,7 +9,7 @@ extension StrictnessMessage {
         static let progress: UInt8 = 2
     }
 
-    /// Appends the kind, then what belongs to it.
+    /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         switch self {
         case .table(let message):

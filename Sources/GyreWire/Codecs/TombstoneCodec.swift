@@ -38,7 +38,7 @@ extension TombstoneMessage {
         }
     }
 
-    /// Appends the kind, the round, then the parts in the order of the declaration.
+    /// Appends the kind, the round, then the fields in declaration order.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeInteger(self.kind)
         buffer.writeInteger(self.round)

@@ -2,14 +2,15 @@ import GyreBase
 import NIOCore
 
 extension ByteWriter {
-    /// Appends text of at most `bytesMax` UTF-8 bytes, counted; the other side would refuse a longer one.
+    /// Appends text with a length prefix. Throws if it exceeds `bytesMax` UTF-8 bytes, because the receiver would
+    /// refuse it.
     mutating func writeText(_ text: String, bytesMax: Int) throws(DecodeError) {
         let bytes = text.utf8.count
         guard bytes <= bytesMax else { throw .tooLong(bytes: UInt64(bytes), bytesMax: UInt64(bytesMax)) }
         self.writeCounted(text)
     }
 
-    /// Appends at most `bytesMax` bytes, counted; the other side would refuse more.
+    /// Appends bytes with a length prefix. Throws if they exceed `bytesMax`, because the receiver would refuse them.
     mutating func writeLimited(_ bytes: ByteBuffer, bytesMax: Int) throws(DecodeError) {
         guard bytes.readableBytes <= bytesMax else {
             throw .tooLong(bytes: UInt64(bytes.readableBytes), bytesMax: UInt64(bytesMax))
@@ -17,18 +18,18 @@ extension ByteWriter {
         self.writeCounted(bytes)
     }
 
-    /// Appends an explanation for people, cut to `WireLimits.reasonBytesMax` between two characters.
+    /// Appends a human-readable reason, truncated to `WireLimits.reasonBytesMax` at a character boundary.
     mutating func writeReason(_ reason: String) {
         guard reason.utf8.count > WireLimits.reasonBytesMax else { return self.writeCounted(reason) }
         let bytes = Array(reason.utf8.prefix(WireLimits.reasonBytesMax + 1))
         var end = WireLimits.reasonBytesMax
-        // A byte 10xxxxxx continues a character; cut before the one that begins it.
+        // A byte of the form 10xxxxxx continues a character. Move back to the start of that character.
         while end > 0, bytes[end] & 0xC0 == 0x80 { end -= 1 }
         self.writeVarint(UInt64(end))
         bytes[..<end].withUnsafeBytes { self.writeBytes($0) }
     }
 
-    /// Appends the count of a list of at most `countMax`.
+    /// Appends the length of a list. Throws if it exceeds `countMax`.
     mutating func writeCount(_ count: Int, countMax: Int) throws(DecodeError) {
         guard count <= countMax else { throw .tooMany(count: UInt64(count), countMax: UInt64(countMax)) }
         self.writeVarint(UInt64(count))
@@ -50,8 +51,8 @@ extension ByteReader {
         try self.readCountedString(bytesMax: WireLimits.reasonBytesMax)
     }
 
-    /// Reads the count of a list whose elements take at least `elementBytesMin` bytes each, so that a forged count
-    /// reserves no more memory than the bytes behind it justify.
+    /// Reads the length of a list whose elements take at least `elementBytesMin` bytes each. The length is checked
+    /// against the remaining bytes, so that a forged one cannot cause a large allocation.
     mutating func readCount(countMax: Int, elementBytesMin: Int) throws(DecodeError) -> Int {
         let count = try self.readVarint()
         guard count <= UInt64(countMax) else { throw .tooMany(count: count, countMax: UInt64(countMax)) }

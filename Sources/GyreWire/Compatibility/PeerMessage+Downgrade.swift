@@ -97,7 +97,8 @@ extension RegionMessage {
     fileprivate func downgraded(to format: FormatVersion) -> RegionMessage? {
         switch self {
         case .copyRefused(let reason, _, _) where format < .clusterIdentity:
-            // An older node links before it has met its region, so it must not unlink the region because of its own disk.
+            // An older node opens links before it has contacted its own region, so its disk alone must not unlink the
+            // region.
             return .refused(reason: reason, by: nil)
         case .check, .askBacklog, .backlog: return format < .clusterIdentity ? nil : self
         case .changes(let tag, let records, _) where format < .regionReplay: return .records(tag: tag, records)

@@ -8,11 +8,12 @@ import NIOCore
 // `gyre backup` and `gyre explain` receive records as they are stored, and `gyre export` asks for journals.
 
 extension ClientRequest {
-    /// For a backup's listing of digests, the listing of the same objects with their records; nil for any other request.
+    /// Converts a backup's request for digests into a request for the same objects with their records; nil for any
+    /// other request.
     ///
-    /// An older `gyre backup` compares the listed digests with those of the records that it received. With the stored digests, it would
-    /// copy every converted record again in each backup and report it as changed. The node therefore executes this request instead,
-    /// and replies with `ClientResponse.asDigestListing(for:)`.
+    /// An older `gyre backup` compares the listed digests with those of the records that it received. With the stored
+    /// digests, it would copy every converted record again in each backup and report it as changed. The node therefore
+    /// executes this request instead, and replies with `ClientResponse.asDigestListing(for:)`.
     package var asRecordListing: ClientRequest? {
         guard case .admin(.compare(let partition, .keys(let first, let last, let after))) = self.unrelayed else {
             return nil
@@ -24,7 +25,8 @@ extension ClientRequest {
 }
 
 extension ClientResponse {
-    /// For the response to `ClientRequest.asRecordListing`, the digests that its records have for a client of `format`.
+    /// Converts the response to `ClientRequest.asRecordListing` into the digests that its records have for a client of
+    /// `format`.
     package func asDigestListing(for format: FormatVersion) -> ClientResponse {
         guard case .compared(.objects(let entries, let isComplete)) = self else { return self }
         let digests = entries.map { entry in

@@ -13,7 +13,6 @@ package struct ForeignGreeting {
 
     private var bytes: [UInt8] = []
 
-    /// Nothing has been received yet.
     package init() {}
 
     /// Keeps as much of `received` as is needed to tell the protocols apart.

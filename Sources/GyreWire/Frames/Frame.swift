@@ -2,7 +2,7 @@ import GyreBase
 package import GyreMessages
 import NIOCore
 
-/// One message as it travels. Pure value; buffers inside are slices of the bytes received.
+/// One message on a connection. Its buffers are slices of the received bytes.
 ///
 /// The payloads by frame kind, in the notation of docs/internals/wire.md. `PeerCodec.swift` has the other kinds.
 ///
@@ -12,18 +12,18 @@ import NIOCore
 /// - 0x11 client response: u64 tag, response
 /// - 0x12 restore request: as 0x10, for a put with flag 32
 package enum Frame: Hashable, Sendable {
-    /// The first frame of the side that dialled.
+    /// The first frame, sent by the side that opened the connection.
     case hello(Hello)
-    /// The first frame of the other side.
+    /// The answer to `hello`.
     case helloReply(HelloReply)
-    /// A client asks; `tag` is its own number on this connection, and the answer carries it back.
+    /// A client's request. The client chooses `tag` for this connection, and the response repeats it.
     case request(tag: UInt64, timeoutMilliseconds: UInt32, ClientRequest)
-    /// A node answers a client.
+    /// A node's response to a client.
     case response(tag: UInt64, ClientResponse)
-    /// A node speaks to another.
+    /// A message between nodes.
     case peer(PeerMessage)
 
-    /// Reads the payload of one frame; refuses bytes left over.
+    /// Reads the payload of one frame. Throws if bytes are left over.
     init(kind: FrameKind, decoding payload: inout ByteReader) throws(DecodeError) {
         switch kind {
         case .hello: self = .hello(try Hello(decoding: &payload))

@@ -1,12 +1,14 @@
 import GyreBase
 package import NIOCore
 
-/// Cuts a stream of bytes into frames: `append` what arrived, then call `next` until it returns nil.
+/// Splits a stream of bytes into frames. Call `append` with the received bytes, then call `next` until it returns nil.
 ///
-/// Starts in the handshake, where only `hello` and `helloReply` frames of at most `WireLimits.handshakeFrameBytesMax`
-/// are accepted; `completeHandshake` lets all others in. Holds at most the bytes received of one unfinished frame and
-/// what came in one `append` after it. The cost is linear in the bytes however they are cut. A value with one owner, its
-/// connection; the buffers in a frame share the storage that they arrived in.
+/// A new decoder accepts only `hello` and `helloReply` frames of at most `WireLimits.handshakeFrameBytesMax` bytes.
+/// After `completeHandshake`, it accepts only the other kinds.
+///
+/// It buffers at most one unfinished frame and the bytes of one further `append`. Its cost is linear in the number of
+/// bytes, however they are split. Each decoder belongs to one connection. The buffers in a frame share their storage
+/// with the received bytes.
 package struct FrameDecoder {
     /// A payload of at least this size is checksummed while it arrives, so that no single call reads or copies all of it.
     private static let longPayloadBytes = 4 << 20
@@ -20,16 +22,16 @@ package struct FrameDecoder {
     /// Whether only handshake frames are accepted.
     package private(set) var isInHandshake: Bool
 
-    /// A decoder for a new connection; `handshakeDone` leaves the handshake out, as between simulated nodes.
+    /// Creates a decoder for a new connection. Simulated nodes pass `handshakeDone` to skip the handshake.
     package init(handshakeDone: Bool = false) { self.isInHandshake = !handshakeDone }
 
-    /// Lets all frames in but those of the handshake.
+    /// Ends the handshake. From now on, all frames except handshake frames are accepted.
     package mutating func completeHandshake() { self.isInHandshake = false }
 
-    /// Bytes that wait for the rest of their frame.
+    /// The number of buffered bytes that have not been decoded yet.
     package var pendingBytes: Int { self.pending.readableBytes }
 
-    /// Takes what arrived. Without an unfinished frame the buffer is kept as it is, not copied.
+    /// Adds received bytes. If no frame is unfinished, the buffer is retained without copying.
     package mutating func append(_ bytes: ByteBuffer) {
         guard self.failure == nil else { return }
         guard self.pending.readableBytes > 0 else {
@@ -37,7 +39,7 @@ package struct FrameDecoder {
             return
         }
         if self.pending.readerIndex > 0 {
-            // Frames already given out share this storage. Writing to it would copy all of it; this copies the rest.
+            // Earlier frames share this storage, so a write would copy all of it. Copy only the unread part instead.
             let total = self.pending.readableBytes + bytes.readableBytes
             var rest = ByteBufferAllocator().buffer(capacity: total)
             rest.writeImmutableBuffer(self.pending)
@@ -46,7 +48,7 @@ package struct FrameDecoder {
         self.pending.writeImmutableBuffer(bytes)
     }
 
-    /// The next whole frame, or nil until more bytes arrive. After an error it throws that error for ever.
+    /// Returns the next complete frame, or nil if more bytes are needed. After an error, every call throws that error.
     package mutating func next() throws(WireError) -> Frame? {
         if let failure = self.failure { throw failure }
         do throws(WireError) {
@@ -103,7 +105,7 @@ package struct FrameDecoder {
         self.pending = whole
     }
 
-    /// Checks the first eight bytes, before anything waits for the announced length.
+    /// Validates the first eight bytes of the header, before the decoder waits for the announced payload.
     private func kind(in word: UInt64) throws(WireError) -> FrameKind {
         let version = UInt8(truncatingIfNeeded: word >> 24)
         guard version == FrameHeader.version else { throw .unsupportedFrameVersion(version) }

@@ -2,17 +2,17 @@ import GyreBase
 package import GyreMessages
 package import NIOCore
 
-/// Appends messages as frames to a buffer, so that many leave in one write.
+/// Appends messages to a buffer as frames, so that many can be sent in one write.
 ///
-/// A message that cannot be sent leaves the buffer as it was and is a typed error: a frame above its limit, or a part that
-/// the other side would refuse. Pure functions; safe from any thread.
+/// If a frame exceeds its limit, or has a field that the receiver would refuse, encoding throws a typed error and
+/// leaves the buffer unchanged. The functions have no state, and are thread-safe.
 package enum FrameEncoder {
-    /// Appends the first frame of the side that dialled.
+    /// Appends the frame that opens a handshake.
     package static func encode(_ hello: Hello, into buffer: inout ByteBuffer) throws(WireError) {
         try Self.append(.hello, to: &buffer) { out throws(DecodeError) in try hello.encode(into: &out) }
     }
 
-    /// Appends the first frame of the other side.
+    /// Appends the reply to a handshake.
     package static func encode(_ reply: HelloReply, into buffer: inout ByteBuffer) throws(WireError) {
         try Self.append(.helloReply, to: &buffer) { out throws(DecodeError) in try reply.encode(into: &out) }
     }
@@ -38,7 +38,7 @@ package enum FrameEncoder {
         }
     }
 
-    /// Appends what one node says to another.
+    /// Appends a message between nodes.
     package static func encode(_ message: PeerMessage, into buffer: inout ByteBuffer) throws(WireError) {
         try Self.append(message.kind, to: &buffer) { out throws(DecodeError) in try message.encode(into: &out) }
     }
@@ -55,12 +55,12 @@ package enum FrameEncoder {
         }
     }
 
-    /// The frame of a message with long records, which are not copied. The checksum still reads all of them.
+    /// Encodes a message with long records without copying them. Computing the checksum still reads them.
     package static func parts(of message: PeerMessage) throws(WireError) -> FrameParts {
         try Self.parts(message.kind) { out throws(DecodeError) in try message.encode(into: &out) }
     }
 
-    /// The frame of a response with long records, which are not copied. The checksum still reads all of them.
+    /// Encodes a response with long records without copying them. Computing the checksum still reads them.
     package static func parts(of response: ClientResponse, tag: UInt64) throws(WireError) -> FrameParts {
         try Self.parts(.clientResponse) { out throws(DecodeError) in
             out.writeInteger(tag)

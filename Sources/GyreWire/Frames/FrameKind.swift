@@ -1,8 +1,8 @@
 package import GyreBase
 
-/// What a frame carries. On the wire; never renumber; `Frame` and `PeerCodec.swift` list the payloads.
+/// The type of a frame's payload. On the wire; never renumber. `Frame` and `PeerCodec.swift` list the payloads.
 package enum FrameKind: UInt8, Sendable, CaseIterable {
-    /// `Hello`, the first frame of the side that dialled.
+    /// `Hello`, the first frame of the side that opened the connection.
     case hello = 0x01
     /// `HelloReply`, the first frame of the other side.
     case helloReply = 0x02
@@ -10,7 +10,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case clientRequest = 0x10
     /// The answer to a client's request.
     case clientResponse = 0x11
-    /// A client's put that skips the limits for clients; only where the handshake agreed on protocol version 17.
+    /// A client's put that skips the limits for clients. Requires protocol version 17.
     case restoreRequest = 0x12
     /// `PeerMessage.replicate`.
     case replicate = 0x20
@@ -48,34 +48,34 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case list = 0x34
     /// `PeerMessage.listed`.
     case listed = 0x35
-    /// `PeerMessage.traced`; sent only where the handshake agreed on protocol version 2.
+    /// `PeerMessage.traced`. Requires protocol version 2.
     case traced = 0x36
-    /// `PeerMessage.claim`; from here on only where the handshake agreed on protocol version 3.
+    /// `PeerMessage.lock`. This and the following kinds require protocol version 3.
     case lock = 0x37
     /// `PeerMessage.clocks`.
     case clocks = 0x38
-    /// `PeerMessage.tombstones`; from here on only where the handshake agreed on protocol version 4.
+    /// `PeerMessage.tombstones`. This and the following kinds require protocol version 4.
     case tombstones = 0x39
-    /// `PeerMessage.access`; from here on only where the handshake agreed on protocol version 5.
+    /// `PeerMessage.access`. This and the following kinds require protocol version 5.
     case access = 0x3A
-    /// `PeerMessage.published`; only where the handshake agreed on protocol version 6.
+    /// `PeerMessage.published`. Requires protocol version 6.
     case published = 0x3B
-    /// `PeerMessage.fetchTail`; from here on only where the handshake agreed on protocol version 7.
+    /// `PeerMessage.fetchTail`. This and the following kinds require protocol version 7.
     case fetchTail = 0x3C
     /// `PeerMessage.behind`.
     case behind = 0x3D
-    /// `PeerMessage.transaction`; only where the handshake agreed on protocol version 10.
+    /// `PeerMessage.transaction`. Requires protocol version 10.
     case transaction = 0x3E
-    /// `PeerMessage.region`; only where the handshake agreed on protocol version 16.
+    /// `PeerMessage.region`. Requires protocol version 16.
     case region = 0x3F
-    /// `PeerMessage.strictness`; only where the handshake agreed on protocol version 20.
+    /// `PeerMessage.strictness`. Requires protocol version 20.
     case strictness = 0x40
-    /// `PeerMessage.cut`; only where the handshake agreed on protocol version 24.
+    /// `PeerMessage.cut`. Requires protocol version 24.
     case cut = 0x41
-    /// `PeerMessage.clockProbe`; only where the handshake agreed on protocol version 26.
+    /// `PeerMessage.clockProbe`. Requires protocol version 26.
     case clockProbe = 0x42
 
-    /// Whether the frame belongs to the handshake, and to nothing after it.
+    /// Whether this kind is valid only during the handshake.
     package var isHandshake: Bool { self == .hello || self == .helloReply }
 
     /// The longest frame of that kind, header included, in bytes.
@@ -100,36 +100,39 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// The limits of the wire. A decoder refuses what is above them before it reserves memory; an encoder does the same.
+/// The limits of the protocol. Decoders check them before they allocate memory, and encoders check them too.
 package enum WireLimits {
-    /// The newest protocol version that this code speaks; `Hello` carries it, and the lower of two sides' is used.
+    /// The newest protocol version that this code supports. `Hello` carries it, and a connection uses the lower version
+    /// of its two sides.
     package static let protocolVersion = FormatVersion.newest.rawValue
-    /// The tag of a response that answers no request: the node stops, and took nothing that it has not answered.
+    /// The tag of an unsolicited response which says that the node is stopping, and has not executed any unanswered
+    /// request.
     package static let goodbyeTag = UInt64.max
     /// The longest frame of most kinds, header included.
     package static let frameBytesMax = 16 << 20
-    /// The longest request of a client, header included: the largest string or collection fits.
+    /// The maximum size of a client's request, including the header. It fits the largest string or collection.
     package static let requestFrameBytesMax = 40 << 20
-    /// The longest frame that brings a record, header included: what seven coordinators may each have added to one key at the same
-    /// time fits (`CollectionJournal.entry`). A record that fitted into no frame could be neither read nor repaired.
+    /// The maximum size of a frame that carries a record, including the header. It fits what seven coordinators may add
+    /// to one key concurrently (`CollectionJournal.entry`). A record that did not fit in a frame could be neither read
+    /// nor repaired.
     package static let recordFrameBytesMax = 256 << 20
-    /// The longest frame before the handshake is done: strangers get little memory.
+    /// The maximum size of a frame during the handshake. It limits the memory that an unknown peer can claim.
     package static let handshakeFrameBytesMax = 4 << 10
     /// The longest cluster name in UTF-8 bytes.
     package static let clusterBytesMax = 255
     /// The longest client name in UTF-8 bytes.
     package static let clientNameBytesMax = 255
-    /// The longest explanation for people in UTF-8 bytes; an encoder cuts a longer one.
+    /// The maximum length of a human-readable reason in UTF-8 bytes. Encoders truncate longer ones.
     package static let reasonBytesMax = 1_024
-    /// The longest secret that a client shows, in bytes.
+    /// The maximum length of the secret in a login, in bytes.
     package static let secretBytesMax = 1_024
-    /// The most members in one message.
+    /// The maximum number of members in one message.
     package static let membersMax = 1_024
-    /// The most counters in a status report.
+    /// The maximum number of counters in a status report.
     package static let countersMax = 1_024
     /// The longest name of a counter in UTF-8 bytes.
     package static let counterNameBytesMax = 128
-    /// The most owners in a location report.
+    /// The maximum number of owners in a location report.
     package static let ownersMax = 255
 }
 
@@ -141,9 +144,9 @@ package enum WireLimits {
 /// ```
 /// All integers are big-endian. Because the seed is the rest of the header, the checksum covers every byte of the frame.
 enum FrameHeader {
-    /// Bytes of a header.
+    /// The size of a header in bytes.
     static let bytes = 16
-    /// The only frame version there is.
+    /// The only frame version that exists.
     static let version: UInt8 = 1
 
     /// The first eight bytes, which are also the seed of the checksum.
@@ -152,23 +155,23 @@ enum FrameHeader {
     }
 }
 
-/// Why bytes are not a conversation in this protocol. After one of these the connection is closed and the error counted.
+/// A violation of the protocol. After such an error, the connection is closed and the error is counted.
 package enum WireError: Error, Equatable, Sendable {
-    /// A frame above the limit of the moment, announced by the other side or about to be sent.
+    /// An incoming or outgoing frame exceeds the limit that currently applies.
     case frameTooLong(bytes: Int, bytesMax: Int)
-    /// Not the frame version of this code; most likely not this protocol at all.
+    /// The frame version is unknown. Most likely the other side speaks a different protocol.
     case unsupportedFrameVersion(UInt8)
-    /// Reserved bits that are set.
+    /// Reserved bits of the header are set.
     case reservedBitsSet(UInt16)
     /// A kind that this code does not know.
     case unknownKind(UInt8)
     /// A handshake frame after the handshake, or any other before it.
     case unexpectedKind(FrameKind)
-    /// The frame was damaged on its way.
+    /// The frame was corrupted in transit.
     case checksumMismatch(FrameKind)
-    /// A payload that is not what its kind says.
+    /// The payload is not valid for its kind.
     case malformed(FrameKind, DecodeError)
-    /// A message to be sent holds something that the other side would refuse.
+    /// An outgoing message contains a field that the receiver would refuse.
     case unencodable(FrameKind, DecodeError)
 }
 

@@ -1,10 +1,10 @@
 package import NIOCore
 
-/// Encoded frames as a sequence of buffers, which share their storage with the records that they carry. Pure value.
+/// Encoded frames as a sequence of buffers, which share their storage with the records that they carry.
 package struct FrameParts: Sendable {
     private var parts: ArraySlice<ByteBuffer>
 
-    /// Joins buffers that are to be sent in this order.
+    /// Creates a sequence from buffers that are to be sent in this order.
     package init(_ parts: [ByteBuffer]) { self.parts = parts.filter { $0.readableBytes > 0 }[...] }
 
     /// Removes and returns the next bytes, at most `bytesMax` of them; nil at the end.
