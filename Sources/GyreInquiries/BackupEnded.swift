@@ -1,27 +1,25 @@
 package import GyreMessages
 
-/// Tells a node that a backup is complete. The node keeps the last one on its disk, dated by the cluster's clock.
+/// Tells a node that a backup is complete. The node stores the latest one on disk, with a timestamp in cluster time.
 package struct BackupEnded: Question, Hashable {
-    /// The node has it on its disk.
+    /// Confirms that the node has stored the notice on disk.
     package struct Answer: Codable, Sendable {
-        /// The only answer.
         package init() {}
     }
 
     package static let topic = Inquiry.Topic.backupEnded
-    /// The longest `path` that a node takes, in bytes.
+    /// The maximum length of `path` in bytes.
     package static let pathBytesMax = 4_096
 
-    /// Where the backup is, on the machine that made it.
+    /// The location of the backup on the machine that made it.
     package let path: String
-    /// Keys in it.
+    /// The number of keys in the backup.
     package let keys: UInt64
-    /// Bytes of its files.
+    /// The total size of the backup's files.
     package let bytes: UInt64
-    /// How long it took.
+    /// The duration of the backup.
     package let milliseconds: UInt64
 
-    /// Joins the parts.
     package init(path: String, keys: UInt64, bytes: UInt64, milliseconds: UInt64) {
         self.path = path
         self.keys = keys

@@ -1,14 +1,14 @@
 package import GyreBase
 package import GyreMessages
 
-/// The leases that one node has granted: at most one run for each destination. Uses only the monotonic clock. Pure value.
+/// The leases that one node has granted: at most one run for each destination. Uses only the monotonic clock.
 package struct BackupLeases: Sendable {
     private struct Lease {
         let run: UInt64
         let expiry: Instant
     }
 
-    /// The most leases at one time.
+    /// The maximum number of concurrent leases.
     package static let countMax = 16
     private static let duration = TimeSpan.milliseconds(Int64(BackupNotice.leaseMilliseconds))
 
@@ -27,7 +27,7 @@ package struct BackupLeases: Sendable {
         }
     }
 
-    /// What must be on the disk before a grant is answered.
+    /// The run that holds each lease. It must be written to disk before a grant is answered.
     package var holders: [String: UInt64] { self.leases.mapValues(\.run) }
 
     /// Grants, renews or releases a lease. If a lease is refused, returns the time until it can be granted.

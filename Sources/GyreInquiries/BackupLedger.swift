@@ -1,16 +1,15 @@
 /// The records of all destinations. Nodes merge their ledgers, so a node that was down or has just joined catches up.
 ///
-/// Every `now` is the cluster time in milliseconds since 1970. Pure value.
+/// Every `now` is the cluster time in milliseconds since 1970.
 package struct BackupLedger: Codable, Hashable, Sendable {
-    /// The most records. Beyond that, the oldest record without a maximum age is dropped.
+    /// The maximum number of records. Beyond that, the oldest record without a maximum age is dropped.
     package static let recordsMax = 32
-    /// The most destinations that can have a maximum age.
+    /// The maximum number of destinations that can have a maximum age.
     package static let limitsMax = 16
 
     /// Sorted by destination. Includes the forgotten destinations, so that an outdated node cannot bring them back.
     private var records: [BackupRecord] = []
 
-    /// An empty ledger.
     package init() {}
 
     /// Whether no backup has ever been recorded.
@@ -47,7 +46,7 @@ package struct BackupLedger: Codable, Hashable, Sendable {
         return mayHaveLimit || notice.maxAgeMilliseconds == nil
     }
 
-    /// Adds what another node knows.
+    /// Merges the ledger of another node into this one.
     package mutating func merge(_ other: BackupLedger, at now: UInt64) {
         for theirs in other.records.prefix(Self.recordsMax) where BackupNotice.isName(theirs.destination) {
             var record = self.record(of: theirs.destination, at: now)

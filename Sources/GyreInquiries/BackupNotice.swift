@@ -1,8 +1,8 @@
 package import GyreMessages
 
-/// What `gyre backup` tells each node about one run, and how it takes the lease of its destination.
+/// A notice that `gyre backup` sends to each node to report on a run, or to acquire the lease of its destination.
 package struct BackupNotice: Question, Hashable {
-    /// What has happened. The raw values are sent.
+    /// The event that a notice reports. The raw values are sent on the wire.
     package enum Event: String, Codable, Sendable {
         /// The run asks for the lease, and has not started.
         case reserve
@@ -25,7 +25,7 @@ package struct BackupNotice: Question, Hashable {
         /// Whether the node has refused to set the maximum age, because too many destinations have one.
         package var isLimitRefused = false
 
-        /// Everything was granted.
+        /// An answer that refuses nothing.
         package init() {}
     }
 
@@ -37,7 +37,6 @@ package struct BackupNotice: Question, Hashable {
     /// The longest `reason`, in bytes.
     package static let reasonBytesMax = 1_024
 
-    /// What has happened.
     package var event: Event
     /// The directory or S3 location, as `name(of:)` returns it.
     package var destination: String

@@ -2,13 +2,11 @@ package import GyreMessages
 
 /// Asks a node what it knows about the backups of its cluster.
 package struct BackupsQuestion: Question {
-    /// What one node knows.
     package struct Answer: Codable, Sendable {
         package let ledger: BackupLedger
         /// The cluster time, in milliseconds since 1970.
         package let now: UInt64
 
-        /// Joins the two.
         package init(_ ledger: BackupLedger, now: UInt64) {
             self.ledger = ledger
             self.now = now
@@ -19,7 +17,6 @@ package struct BackupsQuestion: Question {
     /// The counter that a status report has if its node has recorded a backup. Only those nodes need to be asked.
     package static let counter = "backups_recorded"
 
-    /// The question has no parts.
     package init() {}
 }
 
@@ -32,6 +29,5 @@ package struct BackupExchange: Question {
     /// The sender's ledger.
     package let ledger: BackupLedger
 
-    /// Wraps a ledger.
     package init(_ ledger: BackupLedger) { self.ledger = ledger }
 }

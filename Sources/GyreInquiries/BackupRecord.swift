@@ -1,6 +1,6 @@
 /// What is known about the backups to one destination. Times are cluster time in milliseconds since 1970, or 0 for never.
 ///
-/// Records are stored and exchanged as JSON, so a field that is added must be optional. Pure value.
+/// Records are stored and exchanged as JSON, so a field that is added must be optional.
 package struct BackupRecord: Codable, Hashable, Sendable {
     /// The latest run.
     struct Run: Codable, Hashable, Sendable {
@@ -157,7 +157,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         }
     }
 
-    /// Adds what another node knows about the same destination.
+    /// Merges another node's record of the same destination into this one.
     mutating func merge(_ other: BackupRecord) {
         var other = other
         other.clear(through: self.forgotten)

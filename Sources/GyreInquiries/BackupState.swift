@@ -6,12 +6,11 @@
 
 /// The contents of the file `backups.json`. A field that is added must be optional.
 package struct BackupState: Codable, Hashable, Sendable {
-    /// The starts, results and limits.
+    /// The starts, results and maximum ages of backups.
     package let ledger: BackupLedger
     /// The run that holds the lease of each destination.
     package let leases: [String: UInt64]
 
-    /// Joins the two.
     package init(ledger: BackupLedger, leases: [String: UInt64]) {
         self.ledger = ledger
         self.leases = leases

@@ -3,25 +3,25 @@ package import GyreMessages
 
 /// One open connection of a client.
 package struct ClientConnection: Codable, Sendable {
-    /// The most bytes of a name that are passed on.
+    /// The maximum length of a reported client name in bytes.
     package static let nameBytesMax = 128
 
     /// `gyre`, `socket`, `redis` or `http`.
     package let listener: String
-    /// The client's; nil over a socket.
+    /// The client's address; nil for a Unix socket.
     package let address: String?
-    /// Who has logged in, or is named by the certificate.
+    /// The user that logged in, or that the certificate names.
     package let user: String?
-    /// What the client calls itself.
+    /// The name that the client has given itself.
     package let name: String?
     package let isEncrypted: Bool
     package let ageMilliseconds: UInt64
-    /// Since its last request.
+    /// The time since the client's last request.
     package let idleMilliseconds: UInt64
-    /// What that was.
+    /// The command of the client's last request.
     package let lastCommand: String?
 
-    /// Joins the parts; a long name is cut, and an empty one is none.
+    /// A long name is truncated, and an empty name becomes nil.
     package init(
         listener: String, address: String?, user: UserName?, name: some Sequence<UInt8>, isEncrypted: Bool,
         age: TimeSpan, idle: TimeSpan, lastCommand: String?
@@ -34,28 +34,26 @@ package struct ClientConnection: Codable, Sendable {
     }
 }
 
-/// Asks a node who is connected to it, other nodes aside.
+/// Asks a node for its client connections. Connections from other nodes are not included.
 package struct ConnectionsQuestion: Question {
     /// The clients of one node.
     package struct Answer: Codable, Sendable {
-        /// How many each listener has, those that are not listed too.
+        /// The number of connections on each listener, including those that `connections` omits.
         package let counts: [String: UInt32]
-        /// The most recently active first.
+        /// The connections, with the most recently active first.
         package let connections: [ClientConnection]
 
-        /// Joins the two.
         package init(counts: [String: UInt32], connections: [ClientConnection]) {
             (self.counts, self.connections) = (counts, connections)
         }
     }
 
     package static let topic = Inquiry.Topic.connections
-    /// The most connections that a node lists, so that they fit into one answer.
+    /// The maximum number of connections that a node lists, so that they fit into one answer.
     package static let countMax = 12_000
 
-    /// How many are wanted.
+    /// The number of connections to list.
     package let count: Int
 
-    /// Asks for so many.
     package init(count: Int) { self.count = count }
 }

@@ -1,6 +1,6 @@
 package import GyreMessages
 
-/// What a node without a cluster waits for before it founds one.
+/// Asks a node without a cluster what it is waiting for before it founds one.
 package struct FoundingQuestion: Question {
     /// What one node waits for.
     package struct Answer: Codable, Hashable, Sendable {
@@ -9,7 +9,6 @@ package struct FoundingQuestion: Question {
         /// How many nodes must found the cluster; nil if enough have met.
         package let foundersMin: Int?
 
-        /// Joins the two.
         package init(seeds: [String], foundersMin: Int?) {
             self.seeds = seeds
             self.foundersMin = foundersMin
@@ -23,6 +22,5 @@ package struct FoundingQuestion: Question {
     /// The counter of a status report that is 1 while the node waits. Only such nodes need to be asked.
     package static let counter = "waits_for_founders"
 
-    /// The question has no parts.
     package init() {}
 }

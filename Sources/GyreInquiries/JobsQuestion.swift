@@ -1,22 +1,21 @@
 package import GyreMessages
 
-/// Long work that goes on in a cluster.
+/// A long-running task in a cluster.
 package struct Job: Codable, Hashable, Sendable {
     /// `repair`, `clear`, `transfer`, `rebuild`, `hints` or `backup`.
     package var kind: String
-    /// What commands know it by.
+    /// The ID by which commands refer to the job.
     package var id: String?
-    /// What it does, for people.
+    /// A human-readable description of the job.
     package var what: String
-    /// How far it has come, as far as that is known.
+    /// The amount of finished work, if it is known.
     package var done: UInt64?
     package var total: UInt64?
-    /// What those two count.
+    /// The unit of `done` and `total`.
     package var unit: String?
-    /// For how long it has been going on.
+    /// How long the job has been running.
     package var milliseconds: UInt64?
 
-    /// Joins the parts.
     package init(
         _ kind: String, _ what: String, id: String? = nil, done: UInt64? = nil, total: UInt64? = nil,
         unit: String? = nil, milliseconds: UInt64? = nil
@@ -26,18 +25,18 @@ package struct Job: Codable, Hashable, Sendable {
     }
 }
 
-/// Asks a node what long work it does, or takes part in.
+/// Asks a node which long-running tasks it runs or participates in.
 package struct JobsQuestion: Question {
-    /// The pages of one clear that a node has done. No node knows more: whoever clears asks for page after page, of any node.
+    /// The pages of one clear that a node has executed. No node knows the whole clear, because the client may send each
+    /// page to any node.
     package struct ClearPart: Codable, Sendable {
-        /// What all parts of a clear have in common.
+        /// Identifies the clear to which a part belongs.
         package struct Subject: Codable, Hashable, Sendable {
-            /// The date of its moment.
+            /// The timestamp of the clear's `Moment`.
             package let date: UInt64
             package let bucket: [UInt8]
             package let prefix: [UInt8]
 
-            /// Joins the parts.
             package init(date: UInt64, bucket: [UInt8], prefix: [UInt8]) {
                 (self.date, self.bucket, self.prefix) = (date, bucket, prefix)
             }
@@ -46,14 +45,13 @@ package struct JobsQuestion: Question {
         package let subject: Subject
         /// Keys that the pages have deleted.
         package let deleted: UInt64
-        /// Positions of the ring that they have covered, of `ListPosition.count`.
+        /// The number of ring positions that the pages have covered, out of `ListPosition.count`.
         package let positions: UInt64
-        /// Since the first one began.
+        /// The time since the first page began.
         package let milliseconds: UInt64
-        /// Whether one is under way, or has been a moment ago.
+        /// Whether a page is running or has just finished.
         package let isActive: Bool
 
-        /// Joins the parts.
         package init(_ subject: Subject, deleted: UInt64, positions: UInt64, milliseconds: UInt64, isActive: Bool) {
             (self.subject, self.deleted, self.positions) = (subject, deleted, positions)
             (self.milliseconds, self.isActive) = (milliseconds, isActive)
@@ -67,7 +65,6 @@ package struct JobsQuestion: Question {
         /// How long the repair took, or has taken so far.
         package let nanoseconds: Int64
 
-        /// Joins the parts.
         package init(bucket: String?, isDry: Bool, nanoseconds: Int64) {
             self.bucket = bucket
             self.isDry = isDry
@@ -75,15 +72,14 @@ package struct JobsQuestion: Question {
         }
     }
 
-    /// What one node knows.
     package struct Answer: Codable, Sendable {
-        /// What it does by itself, or coordinates.
+        /// The jobs that the node runs alone or coordinates.
         package var jobs: [Job] = []
-        /// What every node that takes part says, and one saying is enough of.
+        /// The jobs that every participating node reports, and that need to be shown only once.
         package var shared: [Job] = []
-        /// Its parts of repairs that others coordinate.
+        /// The node's parts of repairs that other nodes coordinate.
         package var repairParts: [Job] = []
-        /// Also of clears that are over.
+        /// The node's parts of clears, including finished ones.
         package var clears: [ClearPart] = []
         package var lastBackup: NotedBackup?
         /// The repair that the question names.
@@ -91,7 +87,7 @@ package struct JobsQuestion: Question {
         /// The cluster's time, in milliseconds since 1970.
         package let now: UInt64
 
-        /// Nothing goes on.
+        /// Creates an answer without jobs.
         package init(now: UInt64) { self.now = now }
     }
 

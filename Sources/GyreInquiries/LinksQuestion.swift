@@ -1,46 +1,43 @@
 package import GyreMessages
 
-/// Which members and seeds a node dials in vain, and why.
+/// Asks a node which members and seeds it cannot connect to, and why.
 package struct LinksQuestion: Question {
     package typealias Answer = [LinkFault]
 
     package static let topic = Inquiry.Topic.links
-    /// The counter of a status report that says how long the answer would be: only nodes with a fault need to be asked.
+    /// The status counter of the node's faults. Only nodes with a fault need to be asked.
     package static let counter = "links_failed"
 
-    /// The question has no parts.
     package init() {}
 }
 
-/// What came of the last dial of one address.
+/// The failure of the latest attempt to connect to one address.
 package struct LinkFault: Codable, Hashable, Sendable {
     /// What the failure says about the other side.
     package enum Kind: String, Codable, Sendable {
-        /// Nothing came back: it may be gone, or run behind a broken network.
+        /// There was no response. The node may be down, or the network may be broken.
         case silent
-        /// Its machine says that nothing listens there, or another member does.
+        /// Nothing listens at the address, or a different member does.
         case absent
-        /// It runs, and one side does not accept the other's certificate.
+        /// The node is running, but one side rejects the other's certificate.
         case certificate
-        /// It runs, and there is no link for another reason.
+        /// The node is running, but the connection failed for another reason.
         case refused
     }
 
-    /// The NodeID of the member; nil for a seed that is none.
+    /// The node ID of the member; nil for a seed that is not a member.
     package var node: UInt64?
-    /// What was dialled.
+    /// The address that was dialed.
     package var address: String
-    /// What that says about the other side.
     package var kind: Kind
-    /// For people.
+    /// A human-readable description of the failure.
     package var reason: String
     /// The NodeID of the node that answered there, if it does not have this node's cluster ID.
     package var foreignNode: UInt64?
 
-    /// Whether something runs there.
+    /// Whether a process is running at the address.
     package var isRefusal: Bool { self.kind == .certificate || self.kind == .refused }
 
-    /// Joins the parts.
     package init(node: UInt64?, address: String, kind: Kind, reason: String = "no response") {
         self.node = node
         self.address = address

@@ -4,14 +4,13 @@
     import Foundation
 #endif
 
-/// The last backup that a node was told of. As JSON it is the file `last-backup.json`, so a field that is added must be optional.
+/// The last backup that was reported to a node. It is stored as `last-backup.json`, so any new field must be optional.
 package struct NotedBackup: Codable, Hashable, Sendable {
-    /// When it ended by the cluster's clock, in milliseconds since 1970.
+    /// When the backup ended, in milliseconds since 1970 by the cluster time.
     package let ended: UInt64
-    /// What it said of itself.
+    /// The details that the backup reported.
     package let backup: BackupEnded
 
-    /// Joins the two.
     package init(_ backup: BackupEnded, ended: UInt64) { (self.backup, self.ended) = (backup, ended) }
 
     /// Reads the file; nil when it is damaged.

@@ -9,11 +9,12 @@ import NIOCore
 
 /// The body of an `Inquiry`, with the type of its answer.
 ///
-/// Both travel as JSON, so nodes and commands of different versions understand each other: a field that is added must be optional.
+/// Both are sent as JSON, so that nodes and commands of different versions understand each other. Any new field must be
+/// optional.
 package protocol Question: Codable, Sendable {
     /// What one node answers.
     associatedtype Answer: Codable, Sendable
-    /// What it is about.
+    /// The topic under which the question is sent.
     static var topic: Inquiry.Topic { get }
 }
 
@@ -21,7 +22,7 @@ extension Question {
     /// Reads the body of an inquiry.
     package init(_ inquiry: Inquiry) throws(Failure) { self = try decoded(inquiry.body) }
 
-    /// The request that asks it.
+    /// This question, wrapped in a request.
     package var request: AdminRequest {
         get throws(Failure) {
             .inquire(Inquiry(topic: Self.topic, body: try encoded(self, bytesMax: Inquiry.bodyBytesMax)))
@@ -35,7 +36,7 @@ extension Question {
         }
     }
 
-    /// What `response` carries.
+    /// Decodes the answer in `response`, or throws its failure.
     package static func answer(in response: ClientResponse) throws(Failure) -> Answer {
         switch response {
         case .inquired(let body): return try decoded(body)

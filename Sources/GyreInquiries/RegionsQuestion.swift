@@ -1,17 +1,15 @@
 package import GyreMessages
 
-/// A node's region, and its links to others.
+/// Asks a node for its region and its links to other regions.
 package struct RegionsQuestion: Question {
-    /// What one node knows.
     package struct Answer: Codable, Sendable {
-        /// Empty for none.
+        /// The name of the node's region; empty if it has none.
         package let region: String
         package let links: [LinkFigures]
         /// Whether the node runs with `--region-links off`; nil before 0.13.0.
         package let hasLinksOff: Bool?
         private let removalCode: UInt64?
 
-        /// Joins the parts.
         package init(region: String, links: [LinkFigures], removal: RemovalCause?, hasLinksOff: Bool) {
             self.region = region
             self.links = links
@@ -25,9 +23,8 @@ package struct RegionsQuestion: Question {
 
     package static let topic = Inquiry.Topic.regions
 
-    /// The counter of a status report that is 1 where the node has a region.
+    /// The status counter that is 1 if the node has a region.
     package static let counter = StatusReport.hasRegion
 
-    /// The question has no parts.
     package init() {}
 }

@@ -1,19 +1,17 @@
 package import GyreMessages
 
-/// Asks for a node's part of a bug report. There is no place in the answer for a secret, a key or a value.
+/// Asks for a node's part of a bug report. The answer never contains secrets, keys or values.
 package struct ReportQuestion: Question {
     /// One line of the log.
     package struct Line: Codable, Sendable {
-        /// When, in UTC.
+        /// The timestamp in UTC.
         package var time: String
-        /// Such as `warning`.
+        /// The log level, such as `warning`.
         package var level: String
-        /// What happened.
         package var message: String
-        /// What stood beside it; nil for what was left out.
+        /// The metadata of the line. A value is nil if it was redacted.
         package var fields: [String: String?]
 
-        /// Joins them.
         package init(time: String, level: String, message: String, fields: [String: String?]) {
             self.time = time
             self.level = level
@@ -22,18 +20,16 @@ package struct ReportQuestion: Question {
         }
     }
 
-    /// What one node tells.
     package struct Answer: Codable, Sendable {
-        /// Program and machine, by name.
+        /// Named facts about the program and the machine.
         package var facts: [String: String]
-        /// What the process has and uses, by name.
+        /// Named figures about the resources and usage of the process.
         package var figures: [String: Int]
         /// The settings in force.
         package var settings: [Setting]
         /// The last lines of the log, the oldest first.
         package var log: [Line]
 
-        /// Joins them.
         package init(facts: [String: String], figures: [String: Int], settings: [Setting], log: [Line]) {
             self.facts = facts
             self.figures = figures
@@ -44,6 +40,5 @@ package struct ReportQuestion: Question {
 
     package static let topic = Inquiry.Topic.report
 
-    /// There is nothing to say.
     package init() {}
 }

@@ -1,21 +1,20 @@
-/// Where the value of a setting comes from. A word and not an enum, so that one of a later version can be read.
+/// The source of a setting's value. It is a string instead of an enum, so that values from later versions can be
+/// decoded.
 package struct SettingOrigin: RawRepresentable, Codable, Hashable, Sendable {
-    /// The word.
     package let rawValue: String
 
-    /// Wraps a word.
     package init(rawValue: String) { self.rawValue = rawValue }
 
-    /// Nobody has said anything.
+    /// The setting was not specified.
     package static let `default` = Self(rawValue: "default")
     /// A flag of `gyre serve`.
     package static let flag = Self(rawValue: "flag")
-    /// A variable of its environment.
+    /// An environment variable.
     package static let environment = Self(rawValue: "environment")
-    /// Its configuration file.
+    /// The configuration file.
     package static let file = Self(rawValue: "file")
-    /// `gyre settings set`, until the next start.
+    /// `gyre settings set`, which lasts until the node restarts.
     package static let changed = Self(rawValue: "changed")
-    /// What the cluster has agreed on, whatever this node was started with.
+    /// The value that the cluster has agreed on, which overrides this node's startup options.
     package static let cluster = Self(rawValue: "cluster")
 }

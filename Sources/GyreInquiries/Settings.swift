@@ -2,18 +2,16 @@ package import GyreMessages
 
 /// One setting of `gyre serve`, as it is in force on a node.
 package struct Setting: Codable, Hashable, Sendable {
-    /// The name of its flag, without the dashes.
+    /// The name of the setting's flag, without the dashes.
     package var name: String
-    /// As it can be typed; nil for one that is not set.
+    /// The value in command-line syntax; nil if it is not set.
     package var value: String?
-    /// Where that comes from.
     package var origin: SettingOrigin
-    /// What it was when the node started.
+    /// The value that the setting had when the node started.
     package var atStart: String?
-    /// Whether `SettingsChange` takes it.
+    /// Whether `SettingsChange` can change the setting.
     package var isChangeable: Bool
 
-    /// Joins them.
     package init(name: String, value: String?, origin: SettingOrigin, atStart: String?, isChangeable: Bool) {
         self.name = name
         self.value = value
@@ -25,22 +23,19 @@ package struct Setting: Codable, Hashable, Sendable {
 
 /// Asks for the settings in force.
 package struct SettingsQuestion: Question {
-    /// All settings, by name.
+    /// All settings, sorted by name.
     package struct Answer: Codable, Sendable {
-        /// See the type.
         package var settings: [Setting]
 
-        /// Wraps them.
         package init(settings: [Setting]) { self.settings = settings }
     }
 
     package static let topic = Inquiry.Topic.settings
 
-    /// There is nothing to say.
     package init() {}
 }
 
-/// Changes settings until the node's next start: all of these, or none. To ask twice does no more than to ask once.
+/// Atomically changes settings until the node restarts. The request is idempotent.
 package struct SettingsChange: Question {
     package typealias Answer = SettingsQuestion.Answer
 
@@ -54,9 +49,9 @@ package struct SettingsChange: Question {
         case slow
     }
 
-    /// What one is to be.
+    /// The new value of a setting.
     package enum Value: Codable, Hashable, Sendable, CustomStringConvertible {
-        /// What the node was started with.
+        /// The value with which the node was started.
         case atStart
         case on
         case off
@@ -64,7 +59,7 @@ package struct SettingsChange: Question {
         case percent(Int)
         case nanoseconds(Int64)
 
-        /// As it can be typed.
+        /// The value in command-line syntax.
         package var description: String {
             switch self {
             case .atStart: return "startup value"
@@ -88,12 +83,9 @@ package struct SettingsChange: Question {
 
     /// One setting and its new value.
     package struct Item: Codable, Hashable, Sendable {
-        /// Which.
         package var name: Name
-        /// What it is to be.
         package var value: Value
 
-        /// Joins the two.
         package init(_ name: Name, _ value: Value) {
             self.name = name
             self.value = value
@@ -102,12 +94,11 @@ package struct SettingsChange: Question {
 
     package static let topic = Inquiry.Topic.changeSettings
 
-    /// Each setting once at most.
+    /// The changes. Each setting may appear only once.
     package var items: [Item]
 
-    /// Wraps them.
     package init(_ items: [Item]) { self.items = items }
 
-    /// What logs say of it.
+    /// A description of the changes for the log.
     package var text: String { self.items.map { "\($0.name.rawValue)=\($0.value)" }.joined(separator: "; ") }
 }

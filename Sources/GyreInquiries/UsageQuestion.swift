@@ -1,42 +1,38 @@
 package import GyreMessages
 
-/// What the buckets take in the partitions that a node owns.
+/// Asks a node for the number and size of each bucket's keys in the partitions that it owns.
 package struct UsageQuestion: Question {
-    /// What the keys of one bucket come to.
+    /// The totals of one bucket.
     package struct Bucket: Codable, Sendable {
-        /// Its name; empty for all that are not named.
+        /// The name of the bucket; empty for the entry that sums up all unlisted buckets.
         package var name: [UInt8]
-        /// The keys that a read would find.
+        /// The number of keys that a read would find.
         package var keys: Int
-        /// Those of them with a TTL.
+        /// The number of those keys that have a TTL.
         package var expiring: Int
-        /// The bytes of their names and records.
+        /// The total size of the keys' names and records.
         package var bytes: Int
 
-        /// Joins the parts.
         package init(name: [UInt8], keys: Int, expiring: Int, bytes: Int) {
             (self.name, self.keys, self.expiring, self.bytes) = (name, keys, expiring, bytes)
         }
     }
 
-    /// What one node says.
     package struct Answer: Codable, Sendable {
-        /// The `bucketsMax` largest, and the rest together.
+        /// The `bucketsMax` largest buckets, and one entry for all others.
         package let buckets: [Bucket]
-        /// The partitions that this is about, each with a number in which owners with other keys differ.
+        /// The partitions that were counted, each with a checksum that reveals whether two owners have different keys.
         package let marks: [Int: UInt64]
 
-        /// Joins the two.
         package init(buckets: [Bucket], marks: [Int: UInt64]) { (self.buckets, self.marks) = (buckets, marks) }
     }
 
-    /// The most buckets that are named.
+    /// The maximum number of buckets that are listed by name.
     package static let bucketsMax = 1_024
     package static var topic: Inquiry.Topic { .usage }
 
-    /// Only these partitions; nil for all.
+    /// The partitions to count; nil for all.
     package let partitions: [Int]?
 
-    /// About all partitions, or some.
     package init(partitions: [Int]? = nil) { self.partitions = partitions }
 }

@@ -7,7 +7,8 @@ package import NIOCore
     import Foundation
 #endif
 
-/// Asks a node for all that it keeps of users, with the hashes of their secrets. Only an administrator gets it, whatever the mode is.
+/// Asks a node for its whole user table, including the hashes of secrets. Only an administrator may ask, in any access
+/// mode.
 package struct UserTable: Question {
     /// The node's table.
     package struct Answer: Codable, Sendable {
@@ -22,22 +23,21 @@ package struct UserTable: Question {
 
     package static let topic = Inquiry.Topic.userTable
 
-    /// The only question.
     package init() {}
 }
 
-/// Asks a node what was ever decided about users, so that a restore undoes none of it.
+/// Asks a node which users exist or were removed, and whether the mode was set, so that a restore does not undo those
+/// decisions.
 package struct KnownUsers: Question {
-    /// Names, and nothing of secrets.
+    /// The names of the users, without any secrets.
     package struct Answer: Codable, Sendable {
-        /// The users that there are.
+        /// The users that exist.
         package let present: [String]
-        /// Those that were removed.
+        /// The users that were removed.
         package let removed: [String]
-        /// Whether somebody has set the mode of the cluster.
+        /// Whether the access mode of the cluster has ever been set.
         package let hasMode: Bool
 
-        /// Joins the parts.
         package init(present: [String], removed: [String], hasMode: Bool) {
             self.present = present
             self.removed = removed
@@ -47,6 +47,5 @@ package struct KnownUsers: Question {
 
     package static let topic = Inquiry.Topic.knownUsers
 
-    /// The only question.
     package init() {}
 }
