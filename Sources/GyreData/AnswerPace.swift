@@ -1,27 +1,27 @@
 package import GyreMessages
 import NIOCore
 
-/// How long the next answers of a connection or of a command are likely to be, judged by the last ones: it decides how many may
-/// be asked for at the same time. A value of its owner.
+/// Estimates the size of the next responses of a connection or command from the previous ones. The estimate limits how
+/// many requests may be in flight.
 ///
-/// Nothing says beforehand how long a value is, so few are asked for at first, more the more of them were short, and never so
-/// many that a run of the longest values would fill the memory: with 4 MiB of room, 8 at first and 128 at most.
+/// The size of a value is not known in advance. The limit therefore starts low and rises as short responses arrive. It
+/// stays low enough that a run of maximum-size values cannot exhaust the memory. With a budget of 4 MiB, it starts at 8
+/// requests and rises to at most 128.
 package struct AnswerPace {
     private static let bytesAtFirst = 512 << 10
     private static let bytesMin = 32 << 10
 
-    /// Bytes that one answer is likely to have.
+    /// The expected size of one response.
     package private(set) var bytesExpected = Self.bytesAtFirst
 
-    /// Nothing is known yet.
     package init() {}
 
-    /// Learns from an answer. A long one counts at once and is forgotten over the next dozens.
+    /// Updates the estimate. A long response raises it at once, and it then decays over the next few dozen responses.
     package mutating func note(_ bytes: Int) {
         self.bytesExpected = max(bytes, Self.bytesMin, self.bytesExpected - self.bytesExpected / 8)
     }
 
-    /// Learns from what a get was answered; nothing else has a value.
+    /// Updates the estimate from the response to a get. Other responses carry no value and are ignored.
     package mutating func note(_ response: ClientResponse) {
         switch response {
         case .found(let record): self.note(record.readableBytes)

@@ -9,7 +9,7 @@ extension TimeSpan {
 
     private static let textBytesMax = 128
 
-    /// The longest first. A capital M may be a month as well as a minute, and so is neither.
+    /// The units, longest first. A capital M is rejected, because it could mean a month or a minute.
     private static let textUnits: [(names: [String], seconds: Double)] = [
         (["w", "week", "weeks"], 604_800), (["d", "day", "days"], 86_400), (["h", "hr", "hour", "hours"], 3_600),
         (["m", "min", "mins", "minute", "minutes"], 60), (["s", "sec", "secs", "second", "seconds"], 1),

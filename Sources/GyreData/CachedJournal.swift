@@ -1,7 +1,7 @@
 package import GyreCausality
 import NIOCore
 
-/// The value of a key as far as its journal has been read. Pure value.
+/// The value of a key, decoded from the part of its journal that has been read so far.
 package enum CachedJournal: Sendable {
     case collection(CollectionJournal)
     case string(StringJournal)

@@ -26,7 +26,7 @@ private final class ClientCommitWork: Work {
         self.reply = reply
     }
 
-    /// What is refused before any key is locked.
+    /// Returns the reason to reject the commit before any key is locked, or nil if there is none.
     static func objection(to commit: ClientCommit, in format: FormatVersion) -> Failure? {
         let count = Set(commit.names).count
         guard count > 0 else { return .badRequest("a transaction must include at least one key") }
@@ -74,7 +74,7 @@ private final class ClientCommitWork: Work {
         self.reply(.stored(context: VersionVector(), acks: 0, needed: 0))
     }
 
-    /// A client sends the commit again after `overloaded`, so only errors without effect become that.
+    /// A client retries the commit after `overloaded`, so only errors that had no effect are mapped to it.
     private static func failure(for error: ExecutionError) -> Failure {
         switch error {
         case .failed(let failure): failure

@@ -3,8 +3,10 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Reads and writes keys for the executor. Large collections and strings stay here as commands work with them, so the replicas are asked only for what was
-/// appended since; they are asked each time, and so nothing here is ever out of date.
+/// Reads and writes keys for the executor, and caches large collections and strings in decoded form.
+///
+/// Every read still queries the replicas, so it never returns stale data. For a cached key, the replicas send only the
+/// journal entries that were appended since the last read.
 final class CollectionCache {
     typealias Reader = (Result<KeyState, Failure>) -> Void
 
@@ -12,7 +14,7 @@ final class CollectionCache {
         let journal: CachedJournal
         let usedAt: Instant
 
-        /// About what it takes in memory: members are slices of the entries that were read.
+        /// The approximate memory use. Members are slices of the journal entries that were read.
         var bytes: Int {
             switch self.journal {
             case .collection(let journal):
@@ -22,10 +24,11 @@ final class CollectionCache {
         }
     }
 
-    /// A collection that nobody has asked for so long is let go.
+    /// A collection that has not been used for this long is evicted.
     private static let idleMost = TimeSpan.seconds(300)
 
-    /// So many bytes of a collection are decoded, encoded or freed in a few milliseconds; more is done aside.
+    /// The size that can be decoded, encoded or freed in a few milliseconds. Larger collections use a background
+    /// thread.
     static let quickBytes = 1 << 20
     /// A read fails if the journal of a large collection cannot be continued after this many loads.
     private static let loadsMax = 3
@@ -35,19 +38,19 @@ final class CollectionCache {
     let loader: CollectionLoader
     /// See `Executor.onExpiringFields`.
     var onExpiringFields: ((KeyState) -> Void)?
-    /// How much of the memory it takes at most.
+    /// The memory limit of the cache.
     let bytesMax: Int
     private var known: [ObjectName: Known] = [:]
     private var bytes = 0
     private var reservation: Reservation
-    /// The memory of the long records that wait to be decoded.
+    /// The memory of the large records that wait to be decoded.
     private var undecoded: Reservation
     private var sweptAt = Instant.start
     /// The large collection that was last evicted for lack of room, until it is cached again.
     private(set) var lastEvicted: ObjectName?
-    /// Large collections that are no longer needed, until their last users are likely to be done.
+    /// Large collections that are no longer needed. They are kept until their last users have probably finished.
     private var discarded: [(value: any Sendable, at: Instant)] = []
-    /// By key, who waits for the next read; a key is there while one is under way.
+    /// The readers that wait for the next read of each key. A key has an entry while a read of it is in flight.
     private var readers: [ObjectName: [Reader]] = [:]
 
     init(_ store: any Store, _ memory: any Memory, _ timeouts: Timeouts) {
@@ -57,7 +60,8 @@ final class CollectionCache {
         self.loader = CollectionLoader(store)
     }
 
-    /// Reads a key. Those who take no lock and come while a read is under way share the next one: a large collection is loaded once.
+    /// Reads a key. Readers without a lock that arrive during a read share the next read, so that a large collection is
+    /// loaded only once.
     func read(_ get: GetRequest, through sender: (any RequestSender)? = nil, then: @escaping Reader) {
         if let sender { return self.fetch(get, through: sender, then: then) }
         if get.headOnly { return self.readHead(get, then: then) }
@@ -75,7 +79,7 @@ final class CollectionCache {
         }
     }
 
-    /// Reads only the head of a key. A hash then seems to exist even if all its fields have expired.
+    /// Reads only the head of a key. A hash then appears to exist even if all its fields have expired.
     func readBareHead(_ get: GetRequest, then: @escaping Reader) {
         self.store.ask(.get(get), timeout: self.timeout(get.lock)) { response in
             then(
@@ -88,7 +92,7 @@ final class CollectionCache {
         }
     }
 
-    /// Only its fields say whether a hash still exists, so one is read whole after all.
+    /// Reads the head of a key. A hash is then read in full, because only its fields show whether it still exists.
     private func readHead(_ get: GetRequest, then: @escaping Reader) {
         self.readBareHead(get) { head in
             guard case .success(let key) = head, key.kind == .hash else { return then(head) }
@@ -121,7 +125,7 @@ final class CollectionCache {
         _ get: GetRequest, through sender: (any RequestSender)? = nil, loads: Int = 0, then: @escaping Reader
     ) {
         let (name, lock) = (get.name, get.lock)
-        // The reply goes on from this, whatever becomes of what is known meanwhile.
+        // The response continues this journal, so keep it even if the cache entry changes in the meantime.
         var before = self.known[name]?.journal
         var get = get
         get.journal = before?.mark ?? .start
@@ -160,7 +164,7 @@ final class CollectionCache {
         }
     }
 
-    /// Returns a reader that repeats the get if it finds a journal with expiring fields, of which the node was not told.
+    /// Returns a reader that repeats the get with `hasExpiringFields` set if the journal turns out to have such fields.
     private func repeatingForExpiringFields(_ get: GetRequest, then: @escaping Reader) -> Reader {
         { result in
             guard case .success(let key) = result, key.journal?.all.hasExpiringMembers ?? false else {
@@ -172,8 +176,8 @@ final class CollectionCache {
         }
     }
 
-    /// The cache cannot continue the journal of a large collection, which takes seconds to load. A read without a lock
-    /// waits for that. A locked read fails at once, so that its execution waits without its locks.
+    /// Loads a large collection whose journal the cache cannot continue, which takes seconds. A read without a lock
+    /// waits for the load. A locked read fails at once, so that its execution waits without holding locks.
     private func reload(_ get: GetRequest, through sender: (any RequestSender)?, loads: Int, then: @escaping Reader) {
         guard loads < Self.loadsMax else { return then(.failure(.overloaded)) }
         let cached = self.known[get.name]?.journal.collection
@@ -203,14 +207,14 @@ final class CollectionCache {
         let latest = self.known[name]?.journal.mark
         if latest == mark { before = self.known[name]?.journal }
         let isOvertaken = latest.map { $0.name == mark.name && $0.length > mark.length && $0 != before?.mark } ?? false
-        // Without another copy it is changed in place.
+        // Drop the cached reference, so that the journal is changed in place.
         if !isOvertaken { self.set(name, to: nil) }
         let journal = before == nil ? CachedJournal(version) : before.take()?.following(version)
         if !isOvertaken { self.set(name, to: journal) }
         return journal
     }
 
-    /// Decodes a long record aside.
+    /// Decodes a large record on a background thread.
     private func load(
         _ record: ByteBuffer, _ get: GetRequest, from before: CachedJournal?, fieldsAt: WallTime?,
         then: @escaping Reader
@@ -241,7 +245,7 @@ final class CollectionCache {
             self.set(get.name, to: (try? result.get())?.cachedJournal)
             guard case .success(let key) = result else { return then(result) }
             if key.lacksLargeJournal { return self.reload(get, through: nil, loads: Self.loadsMax - 1, then: then) }
-            // Too little may be left of the lease, and the next attempt finds the collection in the cache.
+            // After a slow load, the lease may be about to expire. The retry will find the collection in the cache.
             let isSlow = get.lock != nil && self.store.instant.since(began) > Execution.renewInterval
             let isLeaseShort = lease.map { self.store.leaseLeft(of: $0) <= Execution.renewInterval } ?? false
             let isLate = isSlow && key.wasLarge || isLeaseShort && key.cachedJournal != nil
@@ -249,9 +253,11 @@ final class CollectionCache {
         }
     }
 
-    /// The writes that store what commands have made of keys. A large collection that is written whole is encoded aside.
+    /// Builds the writes that store the changes to `keys`. A large collection that is written in full is encoded on a
+    /// background thread.
     ///
-    /// Without `hasIntent` the coordinator derives what a write does from the versions that it supersedes, as for any client's put.
+    /// If `hasIntent` is false, the coordinator derives the effect of a write from the versions that it supersedes, as
+    /// for an ordinary put.
     func requests(
         for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true, hasIntent: Bool = true,
         then: @escaping (Result<[WriteRequest], KeyError>) -> Void
@@ -286,12 +292,13 @@ final class CollectionCache {
         }
     }
 
-    /// Does such a write by itself; `then` gets what went wrong, or nil.
+    /// Writes a single key outside of a transaction. `then` receives the error, or nil on success.
     func write(
         _ key: KeyState, _ id: RequestID, mayAppend: Bool = true, through sender: (any RequestSender)? = nil,
         then: @escaping (ExecutionError?) -> Void
     ) {
-        // Without a lock, others write between the read and this write, so neither the journal's end nor an intent can be relied on.
+        // Without a lock, other writes can come between the read and this write. The write can therefore neither append
+        // to the journal nor carry an intent.
         let isIsolated = sender?.takesLock ?? true
         self.requests(for: [key], id, mayAppend: mayAppend && isIsolated, hasIntent: isIsolated) { result in
             let request: ClientRequest?
@@ -299,8 +306,8 @@ final class CollectionCache {
                 return then(.key(error))
             }
             guard let request else { return then(nil) }
-            // After a long pause the node has forgotten the lock, and would take this for a write that has read nothing
-            // under it.
+            // After a long pause the node has forgotten the lock, and would treat this write as one that has read
+            // nothing under the lock.
             if let lock = key.lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
             let again =
                 request.isAppending ? { self.write(key, id, mayAppend: false, through: sender, then: then) } : nil
@@ -314,7 +321,7 @@ final class CollectionCache {
         }
     }
 
-    /// A page of that collection was asked for, so further ones will be.
+    /// Keeps the hash order of a collection that was scanned, because requests for further pages will follow.
     func noteScan(of name: ObjectName) {
         guard var journal = self.known[name]?.journal.collection else { return }
         journal.keepHashOrder()
@@ -323,7 +330,7 @@ final class CollectionCache {
 
     // MARK: - Memory
 
-    /// Has a collection freed aside, which takes a tenth of a second for a million members.
+    /// Frees a large collection on a background thread. Freeing a million members takes a tenth of a second.
     func discard(_ all: Collection) {
         if all.count(at: 0) > Self.quickBytes / 32 { self.freeLater(all) }
     }
@@ -345,7 +352,7 @@ final class CollectionCache {
         self.set(name, to: nil)
     }
 
-    /// Lets go of what nobody uses.
+    /// Frees discarded collections and evicts idle ones.
     func sweep(at now: Instant) {
         if let at = self.discarded.first?.at, now.since(at) > .seconds(2) { self.freeOldest() }
         guard now.since(self.sweptAt) > Self.idleMost / 5 else { return }
@@ -355,7 +362,8 @@ final class CollectionCache {
         }
     }
 
-    /// Collections take up to half of the memory, and those go first that were used longest ago. The latest stays in any case.
+    /// Sets or removes a cache entry. If the cache exceeds half of the memory, the least recently used entries are
+    /// evicted. The new entry is always kept.
     private func set(_ name: ObjectName, to journal: CachedJournal?) {
         self.bytes -= self.known.removeValue(forKey: name)?.bytes ?? 0
         if let journal {

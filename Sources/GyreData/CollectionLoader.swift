@@ -13,7 +13,7 @@ final class CollectionLoader {
         var end: Int
         var all: [ByteBuffer] = []
 
-        /// The whole journal that `version` describes; nil if these are not its bytes.
+        /// Returns the whole journal that `version` describes, or nil if the pages do not contain it.
         func journal(of version: Version) -> Version? {
             var entries = ByteBufferAllocator().buffer(capacity: self.end - self.start)
             for page in self.all { entries.writeImmutableBuffer(page) }
@@ -37,15 +37,16 @@ final class CollectionLoader {
     /// Whether no load is under way.
     var isIdle: Bool { self.waiting.isEmpty }
 
-    /// Calls `then` when the first of these keys that is being loaded has been. Returns false if there is no such key.
+    /// Calls `then` when the load of the first of `names` that is being loaded ends. Returns false if none of them is
+    /// being loaded.
     func awaitLoad(ofAny names: [ObjectName], then: @escaping () -> Void) -> Bool {
         guard let name = names.first(where: { self.waiting[$0] != nil }) else { return false }
         self.waiting[name]?.append { _ in then() }
         return true
     }
 
-    /// Loads a collection unless that is under way. `unusable` is the mark that the replicas could not continue.
-    /// `keep` gets the result before any `then` is called.
+    /// Loads a collection, or joins a load in progress. `unusable` is the mark that the replicas could not continue.
+    /// `keep` receives the result before any `then` is called.
     func load(
         _ name: ObjectName, after unusable: JournalMark?, keep: @escaping (CollectionJournal) -> Void,
         then: @escaping (Failure?) -> Void

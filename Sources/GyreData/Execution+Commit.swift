@@ -2,11 +2,11 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
-/// Writing what the work has changed, or confirming what it has read.
+/// Commits the changes of the work, or confirms its reads.
 extension Execution {
-    /// All writes leave through here.
+    /// The entry point for all writes of an execution.
     func commit() {
-        // A late job has undone the change of an earlier one.
+        // A job that arrived after the read has undone an earlier job's change, so no write will confirm the read.
         if self.leavesLateJobs { return self.beginAgain() }
         if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
             return self.end(.failed(.clocksDisagree))
@@ -55,7 +55,7 @@ extension Execution {
         } catch { self.endAfterValidation(.key(error)) }
     }
 
-    /// Work that may have read half of a transaction runs again under locks.
+    /// Confirms the reads of work without locks. If it may have seen part of a transaction, it runs again under locks.
     private func confirm() {
         invariant(!self.transaction.hasWrites, "work without locks has changed a key")
         guard self.transaction.keys.count > 1, let start = self.readStart else { return self.end(nil) }
@@ -71,7 +71,7 @@ extension Execution {
         }
     }
 
-    /// Ends with an error that depends on what was read. If that proves to be stale, the work runs again instead.
+    /// Ends with an error that depends on the values read. If those prove to be stale, the work runs again instead.
     func endAfterValidation(_ error: ExecutionError) {
         if error == .abandoned, self.repeatUnlessReadsAreFinal(isWriting: false) { return }
         guard self.defersValidation, case .atomic(let id) = self.way else { return self.end(error) }

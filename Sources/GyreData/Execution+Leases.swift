@@ -1,7 +1,7 @@
 import GyreBase
 import GyreMessages
 
-/// Renewing locks, and writing keys that are locked each by itself.
+/// Renews locks, and writes keys that are locked individually with leases.
 extension Execution {
     func isRenewalDue(at now: Instant) -> Bool { now >= self.renewAt }
 
@@ -29,7 +29,7 @@ extension Execution {
         }
     }
 
-    /// The node itself refuses the write of a lock that has run out.
+    /// Writes the only key. The node itself refuses the write if the lease has expired.
     func commitOnlyKey() {
         let began = self.executor.store.instant
         let key = self.transaction.keys[0]
@@ -37,7 +37,7 @@ extension Execution {
         if key.bytes > CollectionCache.quickBytes || key.hasManyChanges { self.keepLocksWhilePaused() }
         let id = self.locks.first?.id ?? self.executor.nextID()
         self.executor.cache.write(key, id, through: self.sender) { error in
-            // A put that is done unlocks its key.
+            // A successful put releases the lock of its key.
             if isPut, error == nil { self.locks = [] }
             let isSlow = error != nil && self.executor.store.instant.since(began) >= Self.slowFailure
             let refused = isSlow ? self.queue?.waiting.takeAll() ?? [] : []
@@ -52,7 +52,7 @@ extension Execution {
         if let place = stages.joined().first(where: { self.transaction.keys[$0].isTooLarge() }) {
             return self.end(.key(self.transaction.keys[place].sizeError))
         }
-        // Also those of keys that were only read: all must have been locked at one moment.
+        // Check the leases of keys that were only read too, because all keys must have been locked at the same time.
         let least = stages.isEmpty ? .zero : Self.renewInterval
         guard self.locks.allSatisfy({ self.executor.store.leaseLeft(of: $0.id) > least }) else { return self.retry() }
         self.write(stages[...], hasWritten: false)

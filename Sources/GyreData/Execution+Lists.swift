@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Long lists: their segments are read for commands, and stored before the commit that names them
+/// Reads the segments of long lists for commands, and stores new segments before the commit that references them
 /// (docs/internals/collections.md#long-lists).
 extension Execution {
     /// A list that gets new references to segments.
@@ -18,7 +18,8 @@ extension Execution {
 
     // MARK: - Reading
 
-    /// Reads the segments that paused work is `missing`, and lets it run again. A failure becomes the reply of the commands that need them.
+    /// Reads the segments in `transaction.missing` and resumes the paused work. If the read fails, the commands that
+    /// need the segments reply with that failure.
     package func readSegments() {
         self.read(segments: self.transaction.missing.takeAll()) { result in
             switch result {
@@ -38,7 +39,7 @@ extension Execution {
         Fanout.run(names.count, bringingValues: true) { place, fanout in
             self.executor.segments.read(names[place]) { result in
                 switch result {
-                // The first one is granted, so that a full node can still work a queue off.
+                // The first segment is always accepted, so that a node without free memory can still drain a queue.
                 case .success(let key) where found.isEmpty || room.grow(by: key.bytes): found.append(key)
                 case .success: failure = .overloaded
                 case .failure(let error): failure = error
@@ -49,10 +50,10 @@ extension Execution {
         } finish: {
             room.bytes = 0
             self.forwardAt = self.executor.store.instant
-            // Without a lock, the list may have gone on since its head was read.
+            // Without a lock, the list may have changed since its head was read.
             if failure == .missingSegment, self.way == .unlocked, self.attempts < 2 { self.interruption = .again }
             let result: Result<[KeyState], Failure> = failure.map { .failure($0) } ?? .success(found)
-            // What was at hand comes back at once, and must not nest without end.
+            // Cached segments are returned synchronously, so yield from time to time to bound the recursion.
             self.segmentReads += 1
             if self.segmentReads % 16 == 0 { self.executor.store.goOnLater { then(result) } } else { then(result) }
         }
@@ -60,7 +61,7 @@ extension Execution {
 
     // MARK: - Sealing
 
-    /// Begins what has to be done for long lists before `commit`; false where nothing has.
+    /// Starts to register and seal long lists before `commit` is called. Returns false if no list needs this.
     func preparesLists(then commit: @escaping () -> Void) -> Bool {
         let store = self.executor.store
         var lists: [ListChange] = []
@@ -95,7 +96,7 @@ extension Execution {
         return rights.ranksToSeal(in: list, unsealedBefore: key.journal?.all.unsealedBytes ?? 0, rule: rule)
     }
 
-    /// The commands run again, and each fails by itself if the head has no room for it.
+    /// Runs the commands again without sealing. Each command then fails individually if the list's head is full.
     private func giveUpSealing() {
         self.maySeal = false
         self.executor.segments.restsUntil = self.executor.store.instant.advanced(by: Self.restAfterFailure)
@@ -108,7 +109,7 @@ extension Execution {
         let list = change.list
         let seals = !change.sealedRanks.isEmpty
         let named = Set(list.segments.map(\.id.family))
-        // A head stays in the registry of a family for as long as it names one of that.
+        // A list stays in the registry of a family for as long as its head references a segment of that family.
         var families = list.sums.new > 0 ? named.sorted() : []
         let family = self.executor.family(toSeal: name, referenced: named)
         if seals, !named.contains(family) { families.append(family) }

@@ -7,7 +7,7 @@ extension Execution {
     /// For a hash with more fields, a transaction costs less than a search for the next expiry.
     private static let searchedFieldsMax = 4_096
 
-    /// Runs the work again if an earlier write could still contradict its result. Returns whether it has done so.
+    /// Restarts the work if an earlier write could still contradict its result. Returns true if it was restarted.
     func repeatUnlessReadsAreFinal(isWriting: Bool) -> Bool {
         guard self.way == .leases else { return false }
         let store = self.executor.store
@@ -20,8 +20,8 @@ extension Execution {
                 return true
             }
             guard self.mayHaveFieldExpiredDuringRead(of: key) else { continue }
-            // The lease may have ended before that expiry. A transaction checks its locks afterward, but it would ignore
-            // the quorums of a sender.
+            // The lease may have ended before the field expired. A transaction checks its locks afterward, but it
+            // cannot be used with a sender, because it would ignore the sender's quorums.
             if self.sender == nil {
                 self.mode.formUnion([.exclusive, .atomic])
                 self.beginAgain()

@@ -20,7 +20,7 @@ extension Execution {
     /// How long a `PendingRead` of strict keys may make no progress.
     private static let stalledReadTimeout = TimeSpan.milliseconds(500)
 
-    /// Whether it locks its keys, so that other work may be waiting for it to end.
+    /// Whether the execution locks its keys, so that other work may be waiting for it to end.
     package var holdsLocks: Bool { self.way != .unlocked }
 
     /// Reads undeclared keys for paused work. After a failure the work abandons the execution, which may then begin
@@ -44,8 +44,8 @@ extension Execution {
                 && (self.isJoined || self.executor.isTransaction(self.names + names))
             if becomesTransaction { return interrupt(.again) }
         case .atomic:
-            // One replica, as a rule this node's own, costs no round trip. It may be stale for long, so later attempts
-            // ask more.
+            // Reading one replica, usually the local one, needs no round trip. That replica may stay stale for a long
+            // time, so later attempts read from a quorum.
             if self.extensions <= 2 { reads = .one }
         }
         let read = PendingRead(names, beganAt: self.executor.store.instant) { interrupt(.again) }
@@ -58,9 +58,11 @@ extension Execution {
         }
     }
 
-    /// Makes work whose read has stalled release its locks and its script process, and run again with the keys declared.
+    /// Makes work whose read has stalled release its locks and its script process, and run again with the keys
+    /// declared.
     ///
-    /// Such a read never queues for a lock, but it can wait for a `SET` or for the load of a large collection that does.
+    /// Such a read never queues for a lock itself. It can, however, wait for a `SET` or for the load of a large
+    /// collection that is queued for one.
     func interruptStalledRead(at now: Instant) {
         guard let read = self.pendingRead, now.since(max(read.beganAt, self.forwardAt)) >= Self.stalledReadTimeout,
             read.names.contains(where: { self.executor.store.usesBallots(in: $0.bucket) })
@@ -71,15 +73,15 @@ extension Execution {
 
     /// Whether paused work may assume that an undeclared key is absent, without calling `read`.
     ///
-    /// A transaction compares every undeclared key under its lock, also before it is abandoned, so a wrong assumption
-    /// only makes the work run again. That should happen only once.
+    /// A transaction compares every undeclared key under its lock, even before it is abandoned, so a wrong assumption
+    /// only makes the work run again. Only the first attempt may make the assumption.
     package var mayAssumeAbsentKeys: Bool {
         guard case .atomic = self.way else { return false }
         return self.extensions == 0 && self.attempts == 0
     }
 
-    /// Makes the keys that paused work has assumed absent undeclared keys. It must be called before the work resumes or
-    /// abandons the execution, and after a failure the work abandons it.
+    /// Adds the keys that paused work has assumed to be absent to the undeclared keys. Call this before the work
+    /// resumes or abandons the execution. After a failure, the work must abandon the execution.
     package func addUndeclared(assumedAbsent keys: [KeyState]) -> Failure? {
         precondition(keys.isEmpty || self.mayAssumeAbsentKeys, "an assumption about a key would not be validated")
         self.undeclared += keys.map(\.name)
@@ -117,8 +119,8 @@ extension Execution {
         }
     }
 
-    /// Takes a lease for each key. It waits for none of them, because the keys are not in the order in which all nodes
-    /// lock.
+    /// Takes a lease on each undeclared key. It never waits for a lease, because these keys are outside the global lock
+    /// order.
     private func leaseUndeclared(then: @escaping () -> Void) {
         let all = self.names + self.undeclared
         guard !self.executor.store.commitsAtomically(all) else { return self.retry() }
@@ -131,7 +133,7 @@ extension Execution {
             self.executor.cache.read(get) { result in
                 self.locks.append((self.names.count + part, lock))
                 self.forwardAt = self.executor.store.instant
-                // A failure that lasts is reported by the next attempt, which declares the key.
+                // A persistent failure is reported by the next attempt, which declares the key.
                 guard let key = try? result.get(), self.isAsSeen(key) else {
                     areValid = false
                     fanout.stop()
@@ -147,7 +149,7 @@ extension Execution {
 
     private func isAsSeen(_ key: KeyState) -> Bool {
         guard let seen = self.transaction.key(named: key.name), seen.version == key.version else { return false }
-        // The write could revive a field that has expired, and was reported so, before the key was locked.
+        // The write could revive a field that expired, and was reported as expired, before the key was locked.
         return !(seen.isChanged && key.hasExpiringFields && self.executor.store.usesBallots(in: key.name.bucket))
     }
 }

@@ -3,81 +3,82 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// One transaction on its way through the executor. Nothing is written before all its work has run, so a failure until then has no effect.
+/// One transaction in the executor. Nothing is written until all its work has run, so an earlier failure has no effect.
 package final class Execution {
-    /// How its keys are locked and written.
+    /// How the keys are locked and written.
     enum Way: Equatable {
-        /// Not at all.
+        /// The keys are only read, without locks.
         case unlocked
-        /// Each by itself under a lease: a single key, and several where no commit can be atomic. A sender may do without the lease.
+        /// Each key has its own lease, unless a sender opts out. Used for one key, or if an atomic commit is
+        /// impossible.
         case leases
-        /// All together, as the node's transaction of that name.
+        /// All keys are locked and written together, in the node's transaction with this ID.
         case atomic(RequestID)
     }
 
-    /// Why paused work has not got a key, and so has given up.
+    /// Why paused work could not read a key and had to give up.
     enum Interruption { case again, tooLarge }
 
-    /// How often locks are renewed, and what must be left of each lease when the first write begins.
+    /// How often locks are renewed. Each lease must also have this much time left when the first write begins.
     static let renewInterval = TimeSpan.milliseconds(500)
-    /// Locks end when nothing has gone forward for so long: a script may wait long for a process.
+    /// Locks are no longer renewed after this long without progress. A script may wait a long time for a process.
     static let stuckAfter = TimeSpan.seconds(10)
-    /// It begins again after a lost lock until both of these are used up.
+    /// After losing a lock, the execution retries until both limits are exceeded.
     private static let (attemptsMax, retryTimeout) = (3, TimeSpan.seconds(3))
-    /// How often it begins again with keys that it had not declared.
+    /// The maximum number of restarts that add undeclared keys.
     private static let extensionsMax = 64
-    /// If it fails after this long, the work queued behind it fails at once.
+    /// If an execution fails after this long, the work queued behind it fails at once.
     static let slowFailure = TimeSpan.seconds(1)
-    /// Joined work that has not begun after so long is left for the next execution, so that other nodes get the keys.
+    /// Jobs that have not started after this long are left for the next execution, so that other nodes get the keys.
     private static let turnMost = TimeSpan.milliseconds(100)
 
-    /// What the work has made of the keys so far.
+    /// The keys, with the changes that the work has made so far.
     package var transaction: Transaction
     let executor: Executor
-    /// The declared keys, in the order in which all nodes lock them, and those that paused work has asked for.
+    /// The declared keys, in the global lock order. `undeclared` has the keys that paused work has requested.
     private(set) var names: [ObjectName]
     var undeclared: [ObjectName] = []
-    /// The undeclared key that was read last, if no other read ran beside it.
+    /// The undeclared key that was read last, if no other read ran concurrently with it.
     var lastReadAlone: ObjectName?
     var mode: Executor.Mode
-    /// Whether its work is that of single commands, though a long list may make it a transaction.
+    /// Whether the work consists of single-key commands. A long list may still turn it into a transaction.
     private let isPlain: Bool
-    /// Whether lists may get segments, and how often it has asked for some.
+    /// Whether lists may be sealed into segments, and how many segment reads there have been.
     var (maySeal, segmentReads) = (false, 0)
     /// See `Transaction.allowsUndo`.
     private var allowsUndo = false
     private(set) var way: Way
-    /// Where its work comes from, and further work waits.
+    /// The queue from which the jobs are taken, and in which later jobs wait.
     let queue: Executor.Queue?
-    /// Sends its read and its write in place of the executor's defaults.
+    /// If set, sends the read and the write with its own quorums and timeout.
     let sender: (any RequestSender)?
     private(set) var jobs: [Executor.Job]
-    /// How many of them were waiting when the read of a single key began. See `leavesLateJobs`.
+    /// The number of jobs that were waiting when the read of a single key began. See `leavesLateJobs`.
     private var earlyCount = Int.max
-    /// How many of them have run.
+    /// The number of jobs that have run.
     private var applied = 0
     var interruption: Interruption?
-    /// The read itself keeps this alive.
+    /// Weak, because the completion handler of the read keeps it alive.
     weak var pendingRead: PendingRead?
-    /// The leases that were granted, by the place of their key in `names`.
+    /// The granted leases, each with the index of its key in `names`.
     var locks: [(place: Int, id: RequestID)] = []
     var reservation: Reservation
-    /// What the large collections among its keys take in memory.
+    /// The memory used by the large collections among the keys.
     private var journalBytes = 0
-    /// The part of the reservation that is for what its keys have grown by.
+    /// The part of the reservation that covers the growth of the keys.
     private var grownBytes = 0
-    /// Its number among those that renew their locks.
+    /// The key of this execution in `Executor.renewing`.
     private var number: UInt64?
     private(set) var (attempts, extensions) = (0, 0)
-    /// Whether its transaction may read a key from one replica. An attempt after a conflict reads and repairs all of them.
-    /// That attempt also closes open promises as it reads.
+    /// Whether the transaction may read a key from only one replica. An attempt after a conflict instead reads and
+    /// repairs all replicas, and closes open promises as it reads.
     var defersValidation = true
-    /// The cluster time before its latest lease was requested.
+    /// The cluster time just before the latest lease was requested.
     private(set) var leaseRequestedAt = WallTime(milliseconds: 0)
-    /// Whether its first write has begun.
+    /// Whether the first write has begun.
     var isCommitting = false
     private var beganAt = Instant.start
-    /// Nil unless it reads several keys without locks.
+    /// Nil unless the execution reads several keys without locks.
     private(set) var readStart: ReadStart?
     private var appliedAt = Instant.start
     var forwardAt = Instant.start
@@ -136,7 +137,7 @@ package final class Execution {
         guard self.names.count <= TransactionLimits.keysMax else { return self.end(.tooLarge) }
         self.renewAt = self.forwardAt.advanced(by: Self.renewInterval)
         self.keepLocks()
-        // Joined work must not lose its guarantee for the keys of another.
+        // A job must not lose its atomicity because it was joined with a job on other keys.
         let mustBeAtomic = self.mode.contains(.atomic) || self.isJoined && self.names.count > 1
         guard
             mustBeAtomic
@@ -172,7 +173,7 @@ package final class Execution {
         if failure.isRetryableConflict { self.retry() } else { self.end(.failed(failure)) }
     }
 
-    /// Gives all locks back and begins again, with the keys that were asked for meanwhile. Nothing was written.
+    /// Releases all locks and restarts, adding the undeclared keys requested so far. Nothing has been written.
     func retry() {
         if self.undeclared.isEmpty || self.extensions >= Self.extensionsMax {
             self.attempts += 1
@@ -194,18 +195,18 @@ package final class Execution {
         self.begin()
     }
 
-    /// Undoes all work and runs it again with `Transaction.allowsUndo`: paused work has to take back a command.
+    /// Restarts all work with `Transaction.allowsUndo` set, because paused work needs to undo a command.
     package func beginAgainAllowingUndo() {
         precondition(!self.allowsUndo, "work that can undo its command has not done so")
         self.allowsUndo = true
         self.beginAgain()
     }
 
-    /// Whoever has come until now takes part, as far as what was read serves it.
+    /// Takes all jobs that have been queued so far and that the completed read can serve.
     private func takeQueued() { self.jobs = self.queue?.takeJobs(servedBy: self.mode) ?? [] }
 
-    /// The same for transactions whose keys are all locked here. Not soon after a flush: the dots that came with the locks may be older than the
-    /// flush, which would then delete what was written after it.
+    /// Adds the queued transactions whose keys are all locked by this one. This is skipped shortly after a flush: the
+    /// dots issued with the locks may predate the flush, which would then delete writes that were made after it.
     private func joinQueued() {
         guard let queue = self.queue, !queue.waiting.isEmpty, !self.mode.contains(.alone),
             self.executor.store.lastFlush.map({ self.beganAt.since($0) > Self.stuckAfter }) ?? true
@@ -219,7 +220,7 @@ package final class Execution {
         var get = GetRequest(name: self.names[place], headOnly: self.mode.contains(.headOnly), lock: lock)
         get.expectsWrite = takesLock && self.defersValidation
         if takesLock { self.leaseRequestedAt = self.executor.store.clusterTime }
-        // The read of a strict key may need its lock. Waiting for it is safe without other locks.
+        // The read of a strict key may need its lock. Waiting for that lock is safe while no other lock is held.
         get.waitsForLock = waits || self.way == .unlocked && self.executor.store.usesBallots(in: get.name.bucket)
         if let lock, get.headOnly, self.executor.store.usesBallots(in: get.name.bucket) {
             return self.executor.cache.readBareHead(get) { result in
@@ -227,8 +228,8 @@ package final class Execution {
                     self.locks.append((place, lock))
                     return then(result)
                 }
-                // Only its fields say whether a hash exists. A lease is read once, and a read without a lock could wait
-                // for the lease.
+                // Only its fields show whether a hash exists. A lease allows only one read, and a read without a lock
+                // could wait for the lease, so release it and read the whole key.
                 self.executor.store.release(lock)
                 self.mode.remove(.headOnly)
                 self.read(place, waits: waits, then: then)
@@ -240,8 +241,8 @@ package final class Execution {
         }
     }
 
-    /// Asks for all locks at once, and waits for none but the first. If one is taken, those behind it are given back and taken in order: so a
-    /// transaction only ever waits for a key above all that it has, and no two wait for each other.
+    /// Requests all locks at once without waiting. If one is taken, the locks after it are released and then acquired
+    /// in order. An execution thus waits only for a key above all that it holds, which prevents deadlock.
     private func readTogether() {
         var found = [KeyState?](repeating: nil, count: self.names.count)
         var failure: Failure?
@@ -282,7 +283,7 @@ package final class Execution {
         }
     }
 
-    /// What one more key takes. Journals are shared, and the cache counts them as far as it can hold them all.
+    /// Returns the memory to reserve for one more key. Journals count only as far as they exceed the cache's limit.
     private func count(_ key: KeyState) -> Int {
         let bytes = key.name.key.readableBytes + 2 * Reservation.itemBytes
         guard key.wasJournal else { return bytes + key.bytes }
@@ -296,7 +297,7 @@ package final class Execution {
         return self.reservation.grow(by: self.count(key)) ? .success(key) : .failure(.overloaded)
     }
 
-    /// Reads keys under the locks of the node's transaction, or else without any.
+    /// Reads keys under the locks of the node's transaction `lock`, or without locks if it is nil.
     func fetch(
         _ names: [ObjectName], under lock: RequestID? = nil, reads: QuorumSize = .standard,
         then: @escaping (Result<[KeyState], Failure>) -> Void
@@ -337,7 +338,7 @@ package final class Execution {
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
         guard self.executor.store.isTurnOver else { return self.resume() }
-        // A single key is not counted unless it waits, and waiting must not take the room for its reply.
+        // Memory for a single key is reserved only if it has to wait. Waiting must leave enough memory for the reply.
         if self.reservation.bytes == 0, self.names.count == 1 {
             let bytes = self.count(self.transaction.keys[0])
             guard self.executor.memory.hasRoom(for: 4 * bytes) else { return self.resume() }
@@ -352,7 +353,7 @@ package final class Execution {
         self.keepLocks()
     }
 
-    /// Lets others be served first. The keys stay locked.
+    /// Yields to other clients. The keys stay locked.
     private func resumeLater() {
         self.keepLocksWhilePaused()
         self.executor.store.goOnLater {
@@ -361,7 +362,7 @@ package final class Execution {
         }
     }
 
-    /// Runs the work, or goes on with it after a pause.
+    /// Runs the work, or continues it after a pause.
     package func resume() {
         self.transaction.isShared = self.jobs.count > 1
         while self.applied < self.jobs.count {
@@ -405,7 +406,7 @@ package final class Execution {
         return nil
     }
 
-    /// Ends it without a write.
+    /// Ends the execution without a write.
     package func abandon() {
         invariant(self.mode.contains(.exclusive), "work that is abandoned cannot begin again")
         switch self.interruption.take() {
@@ -436,7 +437,7 @@ package final class Execution {
                 self.executor.onCommit(self.transaction)
             }
         }
-        // The next execution changes a cached collection in place only if no copy of it is left.
+        // Drop the references to cached collections, so that the next execution can change them in place.
         self.transaction = Transaction(at: self.transaction.time)
         guard let queue = self.queue, !self.isPlain else {
             if error == .failed(.diskFull) { self.queue?.repeatRemovals(among: &self.jobs) }
@@ -445,7 +446,7 @@ package final class Execution {
             return
         }
         let refused = error.map { self.sortOut(queue, after: $0) } ?? []
-        // The queues for locks are part of an overload, and a timeout in them does not mean that a node has failed.
+        // During overload, a timeout in a lock queue is caused by the load and does not mean that a node has failed.
         let overload: ExecutionError? = error == .busy && self.ticket?.sawOverload == true ? .failed(.overloaded) : nil
         for job in self.jobs { job.work.finish(overload ?? error) }
         for job in refused { job.work.finish(overload ?? .notRun) }
@@ -453,8 +454,8 @@ package final class Execution {
         self.ticket.take()?.release(at: self.executor.store.instant)
     }
 
-    /// An error that one of several jobs may have caused must not fail the others, so each runs again by itself. Returns the waiting jobs that would
-    /// only wait as long again for the same keys.
+    /// Requeues each job to run alone if a single job may have caused the error, so that it does not fail the others.
+    /// After a slow failure, returns the waiting jobs, which would only wait as long again for the same keys.
     private func sortOut(_ queue: Executor.Queue, after error: ExecutionError) -> [Executor.Job] {
         let took = self.executor.store.instant.since(self.beganAt)
         guard error.mayBeCausedByOneCommand(after: took) else {

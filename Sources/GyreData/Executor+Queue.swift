@@ -1,8 +1,8 @@
 import GyreBase
 
-/// Which of the waiting jobs run together.
+/// Selects the waiting jobs that run together.
 extension Executor.Queue {
-    /// Takes the commands of one key that a read in `mode` serves.
+    /// Takes the waiting single-key commands that a read in `mode` can serve.
     func takeJobs(servedBy mode: Executor.Mode) -> [Executor.Job] {
         let unserved = mode.contains(.headOnly) ? self.waiting.firstIndex { !$0.mode.contains(.headOnly) } : nil
         var count = unserved ?? self.waiting.count
@@ -13,7 +13,7 @@ extension Executor.Queue {
         return self.takeFirst(count)
     }
 
-    /// Takes the transactions that can join one in `mode`, which has locked these keys.
+    /// Takes the waiting transactions that can join an execution in `mode` that has locked the keys in `locked`.
     func takeJobs(joining mode: Executor.Mode, within locked: Set<ObjectName>) -> [Executor.Job] {
         let jobs = self.waiting.prefix(Executor.joinedMax).prefix { job in
             job.mode.isSuperset(of: mode) && job.mode.subtracting(mode).isSubset(of: .headOnly)
@@ -22,8 +22,8 @@ extension Executor.Queue {
         return self.takeFirst(jobs.count)
     }
 
-    /// A full disk has refused the write that `jobs` have shared. Takes those back that add no data, so that producers cannot keep
-    /// consumers from draining a key.
+    /// Requeues the jobs that add no data after a full disk has refused the shared write of `jobs`. Producers thus
+    /// cannot keep consumers from draining a key.
     func repeatRemovals(among jobs: inout [Executor.Job]) {
         guard jobs.contains(where: \.addsData) else { return }
         let removals = jobs.filter { !$0.addsData }

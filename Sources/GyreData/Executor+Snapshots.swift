@@ -8,23 +8,24 @@ package struct ReadStart {
     fileprivate let collectionRounds: UInt64
 }
 
-/// Checks that reads of several keys without locks show a single moment (docs/internals/transactions.md).
+/// Checks that reads of several keys without locks form a consistent snapshot (docs/internals/transactions.md).
 extension Executor {
     /// Must be called before the first of the reads.
     package func beginReads() -> ReadStart {
         ReadStart(instant: self.store.instant, collectionRounds: self.collectionRounds)
     }
 
-    /// A garbage collection round is about to remove tombstones. Every member hears of that before any is removed.
+    /// Notes that a garbage collection round is about to remove tombstones. Every member is notified before any
+    /// tombstone is removed.
     package func onCollecting() { self.collectionRounds += 1 }
 
-    /// Tells whether the results of the reads may stand. If not, the keys must be read again under locks.
+    /// Checks whether the reads form a consistent snapshot. If not, the keys must be read again under locks.
     ///
     /// - Parameters:
-    ///   - names: The keys, each of them once. All their reads have ended.
+    ///   - names: The keys, without duplicates. All their reads must have finished.
     ///   - seen: The versions that were read. Only those of strict keys are needed.
-    ///   - lastReadAlone: A key whose read began after all other reads had ended. The others surround it, so it is not
-    ///     read again.
+    ///   - lastReadAlone: A key whose read began after all other reads had ended. It is not read again, because the
+    ///     other keys are read both before and after it.
     package func confirm(
         _ names: [ObjectName], seen: [ObjectName: KeyVersion], since start: ReadStart, lastReadAlone: ObjectName? = nil,
         then: @escaping (Bool) -> Void
@@ -45,8 +46,8 @@ extension Executor {
         }
     }
 
-    /// Reads of strict keys are linearizable. If each key has the same version twice, all had these versions between
-    /// the two rounds of reads.
+    /// Reads the strict keys again and compares their versions. These reads are linearizable, so if no version has
+    /// changed, all keys had these versions at one time between the two rounds of reads.
     private func compareVersions(
         of names: [ObjectName], with seen: [ObjectName: KeyVersion], since start: ReadStart,
         then: @escaping (Bool) -> Void

@@ -4,20 +4,20 @@ package import GyreMessages
 
 /// Commands that run as one transaction.
 package protocol Work: AnyObject {
-    /// Runs on the keys that were read for it. After a pause it is called again, and goes on.
+    /// Runs the commands on the keys that were read. After a pause, it is called again to continue.
     func apply(to transaction: inout Transaction) -> Progress
-    /// Forgets what it has done: a lock was lost before the first write, and all begins anew.
+    /// Discards all results so far, because the execution starts over before its first write, as after a lost lock.
     func restart()
-    /// Called once: all is written, or not for that reason.
+    /// Called once at the end. `error` is nil if all changes were written.
     func finish(_ error: ExecutionError?)
-    /// Whether it consists of independent commands. Like work that the executor has joined, it is atomic or fails.
+    /// Whether the work consists of independent commands. Like jobs that the executor joins, it is atomic or fails.
     var isJoined: Bool { get }
-    /// The memory that is already reserved for its request, and that covers as many bytes of its writes.
+    /// The memory that is already reserved for the request. It also covers the same number of bytes of writes.
     var requestBytes: Int { get }
 }
 
 extension Work {
-    /// Work that keeps nothing has nothing to forget.
+    /// By default, work has no state to discard.
     package func restart() {}
     /// Most work is one command or one transaction of a client.
     package var isJoined: Bool { false }
@@ -25,35 +25,35 @@ extension Work {
     package var requestBytes: Int { 0 }
 }
 
-/// How far `Work` has come.
+/// The result of one call to `Work.apply`.
 package enum Progress {
-    /// What it has changed is to be written.
+    /// The work has finished, and its changes must be written.
     case done
-    /// Nothing is written, and the work knows why.
+    /// The work has given up, and nothing is written. The work keeps the reason itself.
     case abandoned
-    /// It has made a step, and is called again for the next.
+    /// The work has completed one step, and must be called again for the next.
     case unfinished
-    /// It goes on elsewhere, as a script does, and then resumes or abandons the execution.
+    /// The work continues asynchronously, as a script does, and later resumes or abandons the execution.
     case paused((Execution) -> Void)
 }
 
-/// Why a transaction has not taken effect, or not for certain.
+/// Why a transaction failed or has an unknown outcome.
 package enum ExecutionError: Error, Hashable, Sendable {
     /// A read, a lock or the first write has failed.
     case failed(Failure)
-    /// A key cannot be written as it is.
+    /// The new value of a key cannot be written.
     case key(KeyError)
-    /// A write has failed after another one was done.
+    /// A write failed after another write had succeeded.
     indirect case partial(ExecutionError)
-    /// The write before it in the queue of its key got no reply in time.
+    /// The work did not run, because the preceding write in its key's queue timed out.
     case notRun
-    /// Its locks were lost again and again.
+    /// The transaction lost its locks repeatedly.
     case lockLost
-    /// Others have kept one of its keys locked.
+    /// The transaction timed out while waiting for a locked key.
     case busy
-    /// It has more keys or bytes than `TransactionLimits` allow.
+    /// The transaction has more keys or bytes than `TransactionLimits` allow.
     case tooLarge
-    /// It has to be atomic, which the cluster cannot do now.
+    /// The transaction must be atomic, and the cluster cannot currently commit it atomically.
     case notAtomic
     /// The work itself has given up.
     case abandoned
@@ -66,7 +66,7 @@ package enum ExecutionError: Error, Hashable, Sendable {
         }
     }
 
-    /// Whether commands that have failed together, after so long and without effect, may succeed one by one.
+    /// Whether joined commands that failed without effect after `span` may succeed if they are run one by one.
     package func mayBeCausedByOneCommand(after span: TimeSpan) -> Bool {
         switch self {
         case .failed(.unavailable), .failed(.clocksDisagree): span < Execution.slowFailure
@@ -78,34 +78,35 @@ package enum ExecutionError: Error, Hashable, Sendable {
         }
     }
 
-    /// The error of several writes that belong together. One that says that nothing happened is passed on only where that is true of all.
+    /// Combines the errors of related writes. The result reports "no effect" only if that is true of every write.
     package static func ofWrites(_ errors: [ExecutionError], hasWritten: Bool) -> ExecutionError? {
         errors.first.map { first in hasWritten ? .partial(first) : errors.first(where: \.isUncertain) ?? first }
     }
 }
 
-/// Runs every transaction of a node's Redis clients: lock, read, apply, commit, unlock. The server and the simulator run the same one.
+/// Runs every transaction of a node's Redis clients: lock, read, apply, commit, unlock. The server and the simulator
+/// use the same executor.
 ///
-/// Commands of one key that come while another is under way for it are applied together afterwards, in order: one read and one write, however many
-/// clients want the key. Transactions that share a key are joined in the same way. Work comes to its end though its client is gone.
+/// Commands that arrive while their key is busy are queued and then applied together, in order. They share one read and
+/// one write, however many clients use the key. Transactions that share a key are joined in the same way. Work runs to
+/// completion even if its client has disconnected.
 package final class Executor {
     /// How work uses its keys.
     package struct Mode: OptionSet, Sendable {
         package let rawValue: UInt8
-        /// Wraps the bits.
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// It changes nothing, and so takes locks only where it may have read half of a transaction.
+        /// The work changes nothing, so it takes locks only if it may have read part of a transaction.
         package static let readOnly = Mode(rawValue: 1)
-        /// It does not look at values.
+        /// The work does not read values.
         package static let headOnly = Mode(rawValue: 2)
-        /// It may pause or be abandoned, and can begin again.
+        /// The work may pause or be abandoned, and can be restarted.
         package static let exclusive = Mode(rawValue: 4)
-        /// It fails where its keys would be written one by one.
+        /// The work fails if its keys cannot be written atomically.
         package static let atomic = Mode(rawValue: 8)
-        /// It shares its transaction with no other work.
+        /// The work shares its transaction with no other work.
         static let alone = Mode(rawValue: 16)
-        /// It is the node's own work, for which an admitted transaction or another region may be waiting.
+        /// The work is internal to the node. An admitted transaction or another region may be waiting for it.
         static let skipsAdmission = Mode(rawValue: 32)
     }
 
@@ -114,24 +115,24 @@ package final class Executor {
         let work: any Work
         let names: [ObjectName]
         let mode: Mode
-        /// Whether it has run a command that a full disk refuses.
+        /// Whether the job has run a command that a full disk refuses.
         var addsData = false
     }
 
     /// The work that waits for an execution.
     final class Queue {
         var waiting: [Job] = []
-        /// So many at the front were refused for the sake of others, and run again without those behind them.
+        /// The number of jobs at the front that failed only because of other jobs. They run again without later jobs.
         var repeatedCount = 0
-        /// The keys under which transactions find it.
+        /// The keys under which this queue is registered in `transactionQueues`.
         fileprivate var names: [ObjectName] = []
-        /// How many executions are to begin; more than one while one ends within its own beginning.
+        /// The number of executions still to start. It exceeds one if an execution ends synchronously while starting.
         fileprivate var turns = 0
-        /// The room that waiting transactions take in the admission windows.
+        /// The admission tickets of the waiting transactions.
         fileprivate var tickets: [AdmissionWindow.Ticket] = []
     }
 
-    /// Lets a collection expire if it is hollow.
+    /// Makes a collection expire if it has no visible members (see `KeyState.isHollow`).
     private final class Retirement: Work {
         func apply(to transaction: inout Transaction) -> Progress {
             transaction.bind([transaction.keys[0].name])
@@ -142,17 +143,19 @@ package final class Executor {
         func finish(_ error: ExecutionError?) {}
     }
 
-    /// The most keys that are locked one by one, each of which is an operation of the node.
+    /// The maximum number of keys that are locked individually. Each lease is a separate operation of the node.
     package static let leasesMax = 8_192
-    /// Transactions are joined until they name so many keys.
+    /// Transactions are joined up to this total number of keys.
     static let joinedMax = 1_024
-    /// The most commands that wait for one key.
+    /// The maximum number of commands that wait for one key.
     static let waitingMax = 16_384
-    /// The most hashes whose next expiry is known. Others leave the listings when a command reads them.
+    /// The maximum number of hashes whose field expiry is tracked. An untracked hash whose fields have all expired
+    /// stays in listings until a command reads it.
     private static let hashesMax = 65_536
-    /// So many of them are looked at in one turn, and turns are so many milliseconds apart.
+    /// The maximum number of hashes that are checked in one batch, and the pause between batches in milliseconds.
     private static let (retirementsMax, retirementPause) = (512, 100 as UInt64)
-    /// Names of locks and writes begin here, far above those that connections give their plain writes.
+    /// The first sequence number for the IDs of locks and writes. It is far above those that connections use for plain
+    /// writes.
     private static let firstSequence: UInt64 = 1 << 63
 
     unowned let store: any Store
@@ -160,13 +163,13 @@ package final class Executor {
     let cache: CollectionCache
     let segments: SegmentStore
     private lazy var sweep = SegmentSweep(self)
-    /// The simulator makes lists long sooner.
+    /// When lists are sealed into segments. The simulator lowers the thresholds.
     package var sealingRule = SealingRule()
     /// Whether transactions collect keyspace notifications.
     package var wantsEvents = false
-    /// Hears of each commit before its work does.
+    /// Called for each commit, before its work is finished.
     package var onCommit: (borrowing Transaction) -> Void = { _ in }
-    /// Hears of each hash with expiring fields that was read or written, before the work does.
+    /// Called for each hash with expiring fields that was read or written, before the work is finished.
     package var onExpiringFields: ((KeyState) -> Void)? {
         get { self.cache.onExpiringFields }
         set { self.cache.onExpiringFields = newValue }
@@ -175,7 +178,7 @@ package final class Executor {
     private let client: UInt64
     private var sequence = Executor.firstSequence
     var random: SeededRandom
-    /// Those of commands of one key, and those of transactions.
+    /// The queues of single-key commands. `transactionQueues` has those of transactions.
     private var queues: [ObjectName: Queue] = [:]
     private var transactionQueues: [ObjectName: Queue] = [:]
     /// The executions that may have to renew locks, by their numbers.
@@ -185,35 +188,35 @@ package final class Executor {
     private var fieldExpiries: [ObjectName: UInt64] = [:]
     private var nextFieldExpiry = UInt64.max
     private let window = AdmissionWindow()
-    /// For transactions that cannot do without a slow owner, so that they do not hold up the others.
+    /// A separate window for transactions that need a slow owner, so that they do not delay the others.
     private let slowOwnerWindow = AdmissionWindow()
 
-    /// `client` names this process among the clients of all nodes.
+    /// `client` identifies this process among the clients of all nodes.
     package init(_ store: any Store, memory: any Memory, timeouts: Timeouts, client: UInt64) {
         (self.store, self.memory, self.client, self.random) = (store, memory, client, SeededRandom(seed: client))
         self.cache = CollectionCache(store, memory, timeouts)
         self.segments = SegmentStore(store, memory, timeout: timeouts.locked)
     }
 
-    /// Names a lock or a write.
+    /// Returns a new ID for a lock or a write.
     package func nextID() -> RequestID {
         self.sequence += 1
         return RequestID(client: self.client, sequence: self.sequence)
     }
 
-    /// Whether a write is one of the executor's, of which `onCommit` tells.
+    /// Whether the executor issued this write ID. Its writes are reported through `onCommit`.
     package func owns(_ id: RequestID) -> Bool { id.client == self.client && id.sequence > Self.firstSequence }
 
     /// Whether a transaction of several keys is partly written.
     package var isAmidCommit: Bool { self.renewing.values.contains(where: \.isCommitting) }
 
-    /// Runs `work` on these keys, which may repeat.
+    /// Runs `work` on the keys in `names`, which may contain duplicates.
     package func run(_ work: any Work, on names: [ObjectName], _ mode: Mode) {
         let job = Job(work: work, names: names.count > 1 ? Set(names).sorted() : names, mode: mode)
         guard !mode.contains(.readOnly) else { return Execution(self, job.names, mode, jobs: [job]).begin() }
         guard let window = self.admissionWindow(for: job.names, mode) else { return self.enqueue(job) }
-        // Admission comes first. Jobs that joined while they waited for it would lock many keys at once, and block the
-        // transactions of other nodes.
+        // Admit a job before it is queued. If jobs were joined while they waited for admission, they would lock many
+        // keys at once and block the transactions of other nodes.
         window.awaitRoom(at: self.store.instant) { [unowned self, unowned window] isAdmitted in
             if isAdmitted { self.enqueue(job, admittedBy: window) } else { work.finish(.failed(.overloaded)) }
         }
@@ -227,7 +230,7 @@ package final class Executor {
             ? self.queues[job.names[0]] : job.names.lazy.compactMap({ self.transactionQueues[$0] }).first
         {
             guard queue.waiting.count < Self.waitingMax else { return job.work.finish(.failed(.overloaded)) }
-            // Any number of transactions on one hot key run as one, so only the first of them takes room.
+            // Transactions on one hot key run as one execution, so only the first of them needs an admission ticket.
             if let window, queue.waiting.last.map({ Set($0.names).isDisjoint(with: job.names) }) ?? true {
                 queue.tickets.append(window.occupy(keyCount: job.names.count, at: self.store.instant))
             }
@@ -249,7 +252,7 @@ package final class Executor {
         Execution(self, names, mode, queue: queue).begin()
     }
 
-    /// Begins the transactions that wait in a queue as one.
+    /// Starts the transactions that wait in `queue` as one joined execution.
     func advanceTransactions(_ queue: Queue) {
         queue.turns += 1
         guard queue.turns == 1 else { return }
@@ -286,7 +289,7 @@ package final class Executor {
         return self.store.needsSlowOwner(names) ? self.slowOwnerWindow : self.window
     }
 
-    /// Whether these keys can be one atomic transaction. If not, that is counted.
+    /// Whether these keys can be written in one atomic transaction. A negative answer is counted in the metrics.
     package func isTransaction(_ names: [ObjectName]) -> Bool {
         let isTooLarge = names.count > TransactionLimits.keysMax
         guard isTooLarge || !self.store.commitsAtomically(names) else { return true }
@@ -299,7 +302,7 @@ package final class Executor {
         self.cache.read(GetRequest(name: name, headOnly: headOnly), then: then)
     }
 
-    /// Renews locks, and lets go of what is old; wanted with every tick of the node.
+    /// Renews locks and runs periodic cleanup. Call this on every tick of the node.
     package func onTick() {
         let now = self.store.instant
         self.cache.sweep(at: now)
@@ -315,7 +318,8 @@ package final class Executor {
 
     // MARK: - Hashes whose fields expire
 
-    /// Has a hash looked at when that time has come, and all later ones that were noted for it.
+    /// Schedules a check of whether all fields of a hash have expired. Of several times for one hash, the latest is
+    /// used.
     func noteFieldExpiry(of name: ObjectName, at expiry: UInt64) {
         if let known = self.fieldExpiries[name] {
             self.fieldExpiries[name] = max(known, expiry)

@@ -1,16 +1,16 @@
 import GyreBase
 
-/// Runs the parts of one job side by side, and so few at a time that neither the node nor its memory is filled.
+/// Runs the parts of one job concurrently, and limits the concurrency to protect the node and its memory.
 package final class Fanout {
-    /// Begins a part, which calls `Fanout.end` once.
+    /// Starts a part, which must call `Fanout.end` exactly once.
     package typealias Start = (_ part: Int, Fanout) -> Void
 
     private static let partsMax = 128
-    /// Bytes of values that may be on their way at the same time, as far as can be told.
+    /// The limit on the estimated size of the values in flight.
     private static let bytesMax = 4 << 20
 
     private var count: Int
-    /// Nil where parts bring no values.
+    /// Nil if the parts return no values.
     private var pace: AnswerPace?
     private let start: Start
     private var finish: (() -> Void)?
@@ -22,17 +22,17 @@ package final class Fanout {
         (self.count, self.pace, self.start, self.finish) = (count, pace, start, finish)
     }
 
-    /// Runs `count` parts in their order, and calls `finish` when all that were begun have ended.
+    /// Starts `count` parts in order, and calls `finish` when all started parts have ended.
     package static func run(
         _ count: Int, bringingValues: Bool = false, start: @escaping Start, finish: @escaping () -> Void
     ) {
         Fanout(count, bringingValues ? AnswerPace() : nil, start, finish).advance()
     }
 
-    /// Begins no further part.
+    /// Starts no further parts.
     package func stop() { self.count = self.next }
 
-    /// A part has ended, and has brought so many bytes.
+    /// Reports that a part has ended. `bytes` is the size of the value that it returned.
     package func end(bytes: Int = 0) {
         invariant(self.running > 0, "a part has ended twice")
         self.running -= 1
@@ -44,7 +44,7 @@ package final class Fanout {
         self.running < Self.partsMax && self.running * (self.pace?.bytesExpected ?? 0) < Self.bytesMax
     }
 
-    /// A part that is refused at once ends from within, which must not nest.
+    /// Starts parts while there is room. A part can end synchronously, so `isAdvancing` prevents recursion.
     private func advance() {
         guard !self.isAdvancing else { return }
         self.isAdvancing = true

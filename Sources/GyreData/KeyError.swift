@@ -1,10 +1,10 @@
-/// Why a key cannot be used or changed as it was asked. Each protocol has its own words for it.
+/// Why an operation on a key failed. Each protocol has its own messages for these errors.
 package enum KeyError: Error, Hashable, Sendable {
     /// The key holds another type.
     case wrongType
-    /// Its value is no whole number of 64 bits.
+    /// The value is not a 64-bit integer.
     case notInteger
-    /// The sum would leave 64 bits.
+    /// The sum would overflow 64 bits.
     case overflow
     /// The value would have more than `limit` bytes.
     case valueTooLarge(limit: Int)
@@ -12,14 +12,14 @@ package enum KeyError: Error, Hashable, Sendable {
     case collectionTooLarge
     /// The command concerns a collection above `Collection.bytesMax`.
     case largeCollection(LargeCollectionError)
-    /// Its collection cannot be read.
+    /// The stored collection cannot be decoded.
     case corrupt
     /// The list would grow beyond `Collection.listBytesMax` or `segmentsMax`.
     case listTooLarge
-    /// More of a long list is wanted than one command reads.
+    /// The command needs more of a long list than one command may read.
     case longList
-    /// A long list was to name further segments, and no transaction is possible.
+    /// A long list needs to reference new segments, which requires a transaction, and none is currently possible.
     case needsOwners
-    /// Nothing was done; the executor sees to what is needed, and asks again.
+    /// Nothing was done yet. The executor reads the missing data or moves to a background thread, and then retries.
     case deferred
 }

@@ -2,12 +2,12 @@ package import GyreCausality
 
 /// The keyspace notifications of writes that are not Redis commands.
 extension KeyEvent {
-    /// The event of any change of a counter.
+    /// The event name for any change to a counter.
     package static let incrementEvent = "incrby"
 }
 
 extension Collection.Kind {
-    /// The event of any change of members that is not a Redis command.
+    /// The event name for any change to the members that is not made by a Redis command.
     package var changeEvent: String {
         switch self {
         case .set: "sadd"
@@ -20,7 +20,7 @@ extension Collection.Kind {
 }
 
 extension KeyEvent.Class {
-    /// The class of the events of that type of collection.
+    /// The event class for a type of collection.
     package init(_ kind: Collection.Kind) {
         switch kind {
         case .set: self = .set

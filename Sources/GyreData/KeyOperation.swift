@@ -5,7 +5,7 @@ import NIOCore
 
 /// What a `KeyOperation` does to its key, for HTTP, the command line and the Swift client alike.
 extension KeyOperation {
-    /// Why the operation is invalid whatever the key holds; nil if it is valid.
+    /// Why the operation is invalid regardless of the key's value, or nil if it is valid.
     package var objection: Failure? {
         guard case .change(let change) = self else { return nil }
         guard change.edits.count <= CollectionChange.editsMax else {
@@ -113,7 +113,7 @@ extension CollectionChange {
 }
 
 extension KeyOutcome {
-    /// The same outcome after a write that has given the key this context.
+    /// Returns this outcome with the context that the write has given the key.
     package func written(_ context: VersionVector) -> KeyOutcome {
         guard case .changed(_, let members) = self else { return self }
         return .changed(context: context, members: members)
@@ -121,7 +121,7 @@ extension KeyOutcome {
 }
 
 extension KeyState {
-    /// The collection under the key, of whichever type; an empty one of `kind` if the key does not exist.
+    /// Returns the collection of any type, or an empty collection of `kind` if the key does not exist.
     package mutating func anyCollection(else kind: Collection.Kind) throws(Failure) -> Collection {
         guard self.kind != nil || !self.exists else {
             throw .badRequest("the value is not a set, hash, sorted set or list")
@@ -131,7 +131,7 @@ extension KeyState {
 }
 
 extension MemberListing {
-    /// What a collection shows at `now`, in milliseconds since 1970.
+    /// Lists the members that are visible at `now`, in milliseconds since 1970.
     package init(_ collection: Collection, at now: UInt64) {
         var members: [Member] = []
         let count = collection.shownCount(at: now)

@@ -21,11 +21,11 @@ extension Executor {
 protocol RequestSender: AnyObject {
     /// Whether the key is locked from the read to the write.
     var takesLock: Bool { get }
-    /// Hands a request to the node; `then` is called once.
+    /// Sends a request to the node. `then` is called once.
     func ask(_ request: ClientRequest, then: @escaping (ClientResponse) -> Void)
 }
 
-/// One `KeyOperationRequest` on its way through the executor.
+/// The executor's work for one `KeyOperationRequest`.
 private final class KeyOperationWork: Work, RequestSender {
     private let request: KeyOperationRequest
     private unowned let store: any Store
@@ -82,7 +82,7 @@ private final class KeyOperationWork: Work, RequestSender {
         case .list, .admin: preconditionFailure("an execution only reads and writes keys")
         }
         if case .write = sent {
-            // The client has given up, and a write that began now could overtake what that client does next.
+            // After the deadline the client has given up, and a late write could overtake its next request.
             guard timeout > .zero else { return then(.failed(.timeout)) }
             self.hasSentWrite = true
         }
@@ -97,12 +97,12 @@ private final class KeyOperationWork: Work, RequestSender {
     func apply(to transaction: inout Transaction) -> Progress {
         precondition(self.result == nil, "a key operation was applied twice")
         transaction.bind([self.request.name])
-        // Memory is refused before the write, since a client sends the operation again after `overloaded`.
+        // Reserve memory before the write, because a client retries the operation after `overloaded`.
         guard !self.request.returnsMembers || self.reservation.grow(by: transaction.key.bytes) else {
             self.result = .failure(.overloaded)
             return .done
         }
-        // A full disk then accepts the write only if it does nothing but remove members.
+        // With this mark, a full disk accepts the write only if it does nothing but remove members.
         transaction.noteAddition()
         var random = transaction.random
         let rights = transaction.sealingTable?.rights(in: transaction.key.name.bucket)
@@ -142,7 +142,7 @@ private final class KeyOperationWork: Work, RequestSender {
         }
     }
 
-    /// A client sends the operation again after `overloaded`, so only errors without effect become that.
+    /// A client retries the operation after `overloaded`, so only errors that had no effect are mapped to it.
     private static func failure(for error: ExecutionError) -> Failure {
         switch error {
         case .failed(let failure): failure
@@ -155,7 +155,7 @@ private final class KeyOperationWork: Work, RequestSender {
 }
 
 extension QuorumSize {
-    /// Whether it asks for a majority in a strict bucket, whose own quorums are majorities.
+    /// Whether this quorum is at least a majority in a strict bucket, where the default quorums are majorities.
     fileprivate func isAtLeast(_ majority: Int) -> Bool {
         switch self {
         case .standard, .quorum, .all, .matching: true

@@ -2,12 +2,12 @@ import GyreCausality
 
 /// What client-side caching needs to know about the fields of a hash.
 extension KeyState {
-    /// Whether it is a hash of which a field has an expiry.
+    /// Whether the key is a hash in which at least one field has an expiry.
     var hasExpiringFields: Bool { self.kind == .hash && self.members?.hasExpiringMembers ?? false }
 
-    /// When its next field expires, in milliseconds since 1970. This looks at every field.
+    /// When the next field expires, in milliseconds since 1970. This scans all fields.
     package var nextFieldExpiry: UInt64? { self.members?.nextExpiry(after: self.now) }
 
-    /// Whether a command has changed it since it was read.
+    /// Whether a command has changed the key since it was read.
     package var isModified: Bool { self.isChanged }
 }

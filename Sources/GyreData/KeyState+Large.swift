@@ -5,13 +5,13 @@ import NIOCore
 
 /// Why a command on a large collection was refused (docs/internals/collections.md#large-collections).
 package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
-    /// It would grow beyond the limit of a strict bucket.
+    /// The collection would exceed the size limit of a strict bucket.
     case full
-    /// Its bucket does not allow large collections now, or the write is not made under the key's lock.
+    /// The bucket does not currently allow large collections, or the write is not made under the key's lock.
     case notStrict
-    /// It does not fit into a transaction, which a copy needs.
+    /// A copy needs a transaction, and the collection is too large for one.
     case notCopied
-    /// It was evicted from the cache each time before the command could run.
+    /// The collection was evicted from the cache each time before the command could run.
     case notCached
 
     /// What failed and what to do, for every protocol.
@@ -35,7 +35,7 @@ package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
 
 /// The size limits of collections, and the writes of large ones.
 extension KeyState {
-    /// The size that commands may let its collection reach.
+    /// The maximum size to which commands may grow the collection.
     package var collectionBytesMax: Int { self.limits.bytesMax(of: self.kind) }
 
     /// The error for a collection that would exceed its limit.

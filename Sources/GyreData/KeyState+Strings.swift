@@ -1,9 +1,9 @@
 import GyreCausality
 package import NIOCore
 
-/// Reads a string. Only `string()` copies a large one as a whole.
+/// Reads a string value. Only `string()` copies the whole of a large string.
 extension KeyState {
-    /// The value of a key that holds no collection.
+    /// Returns the string, or nil if the key does not exist.
     package func string() throws(KeyError) -> ByteBuffer? {
         guard self.kind == nil else { throw .wrongType }
         return self.pages?.bytes ?? self.value
@@ -15,7 +15,7 @@ extension KeyState {
         return self.bytes
     }
 
-    /// The bytes in `range`, as far as the string has them.
+    /// Returns the bytes in `range`, clamped to the length of the string.
     package func substring(_ range: Range<Int>) throws(KeyError) -> ByteBuffer {
         let range = range.clamped(to: 0..<(try self.stringLength()))
         if let pages = self.pages { return pages.slice(range) }

@@ -5,11 +5,12 @@ import NIOCore
 
 /// Builds the write that stores the changes to a key.
 extension KeyState {
-    /// Fields of a hash are removed so many milliseconds after their expiry, so that a clock that is ahead for a moment removes none.
+    /// Expired hash fields are removed only after this many milliseconds, so that a clock that is briefly ahead removes
+    /// none.
     private static let expiredMargin: UInt64 = 120_000
 
     var isChanged: Bool { if case .none = self.edit { false } else { true } }
-    /// Whether it was changed, to something else than nothing where there was nothing.
+    /// Whether the changes must be written. A new key that was deleted again needs no write.
     var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil || self.isTouched) }
     var wasCollection: Bool { self.stored?.version.collectionKind != nil }
     var wasJournal: Bool { self.stored?.journal != nil || self.stored?.stringJournal != nil }
@@ -27,16 +28,19 @@ extension KeyState {
         if hasShrunk, self.mayUseReserve || self.gainedAt == 0 { return .removal }
         return self.mayUseReserve ? .update : .addition
     }
-    /// Whether blocked clients should look: a list, sorted set or stream has come into being, or a stream has news or is gone.
+    /// Whether blocked clients must be woken: a list, sorted set or stream was created, or a stream was changed or
+    /// deleted.
     package var isFilled: Bool {
         if self.concernsReaders || self.removedAt > 0 && self.stored?.version.collectionKind == .stream { return true }
         return self.gainedAt > 0 && (self.stamp == nil || self.isReplaced)
             && (self.kind == .stream || self.kind?.isQueue ?? false)
     }
 
-    /// The write that stores what was changed; nil where nothing was. Without `mayAppend` a journal is written whole. `byRules`
-    /// only within a node that merges the bucket so. A journal above `wholeBytesMax` is `deferred` rather than written whole.
-    /// Fields of a hash are removed only if they have expired by `removalTime` too.
+    /// Returns the write that stores the changes, or nil if there are none.
+    ///
+    /// If `mayAppend` is false, a journal is rewritten in full. Set `byRules` only within a node for which
+    /// `Store.mergesByRules` is true. A full rewrite above `wholeBytesMax` throws `deferred`. Expired hash fields are
+    /// removed only if they have also expired by `removalTime`.
     package func request(
         _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
         byRules: Bool = false, wholeBytesMax: Int = .max, removalTime: UInt64 = .max, isLinked: Bool = false
@@ -66,13 +70,13 @@ extension KeyState {
             intent.set(.keepsValue)
             intent.set(.endsAlone, if: self.isHollow)
         case .expiry:
-            // The value keeps its date, so that a `SET` beside this is the later one in either order.
+            // The value keeps its timestamp, so that a concurrent `SET` wins in either order.
             (put.metadata, put.time) = (self.stored?.version.metadata ?? .none, self.stored?.version.time.next)
         case .sum(let change)
         where self.isReplaced
             ? byRules && self.lock != nil : self.stored.map({ Counter($0.version).hasRoom(for: change) }) ?? true:
             put.metadata = Counter.adding(change)
-            // Only a lock lets the write carry the counter that was read.
+            // The write may include the counter that was read only if the key is locked.
             if self.lock == nil { put.seen = .overwrite }
         case .value: put.metadata = self.metadata
         case .hyperLogLog where byRules:
@@ -100,7 +104,8 @@ extension KeyState {
         return .put(put)
     }
 
-    /// The write of a replay supersedes the other region's version too. The bucket's W must not hold up the link.
+    /// Adapts a put for a replay. It also supersedes the other region's version, and it uses majority quorums so that
+    /// the bucket's W cannot stall the link.
     private static func prepare(
         _ put: inout PutRequest, _ intent: inout Intent, for replay: Replay, context: VersionVector
     ) {
@@ -113,8 +118,8 @@ extension KeyState {
         intent.set(.replays)
     }
 
-    /// Removes exactly what was read, where siblings do not merge by the rules. A concurrent write stays, and so does
-    /// what was added elsewhere.
+    /// Builds the delete for a bucket whose siblings do not merge by the rules. It removes exactly what was read, so
+    /// concurrent writes and concurrently added members survive.
     private func removal(of found: Version, from put: PutRequest) -> ClientRequest {
         var put = put
         if let kind = found.collectionKind {

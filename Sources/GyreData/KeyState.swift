@@ -3,26 +3,27 @@ package import GyreCausality
 package import GyreMessages
 package import NIOCore
 
-/// One key as it was read, and what was changed since. It checks types, overflows and sizes, and builds the write, for every protocol.
+/// One key as it was read, together with the changes made since. It checks types, overflows and sizes, and builds the
+/// write, for every protocol.
 ///
-/// Several commands may change it, one after the other, and lead to one write. Pure value.
+/// The changes of several consecutive commands result in a single write.
 package struct KeyState: Sendable {
     enum Edit {
         case none
-        /// The same value with another expiry.
+        /// Only the expiry was changed.
         case expiry
-        /// So much was added to a number.
+        /// This amount was added to a counter.
         case sum(Int64)
         case value
         /// Elements were added to a HyperLogLog.
         case hyperLogLog
-        /// Members of a collection.
+        /// The members of a collection were changed.
         case members
     }
 
-    /// What was read. Boxed, as a key state is moved often.
+    /// The stored value that was read. It is boxed because a `KeyState` is moved often.
     final class Stored: Sendable {
-        /// The latest of the siblings, as a database shows it.
+        /// The latest sibling, which is the value that a Redis database shows.
         let version: Version
         let journal: CollectionJournal?
         let stringJournal: StringJournal?
@@ -34,11 +35,11 @@ package struct KeyState: Sendable {
         }
     }
 
-    /// What the write of a replay needs besides the members. Boxed for the same reason.
+    /// The data that the write of a replay needs besides the members. It is boxed like `Stored`.
     final class Replay: Sendable {
-        /// The writes that it takes over.
+        /// The other region's writes that the replay supersedes.
         let context: VersionVector
-        /// Nil if it only joins the local siblings.
+        /// Nil if the replay only joins the local siblings.
         let head: MergedHead?
 
         init(context: VersionVector, head: MergedHead?) {
@@ -50,73 +51,74 @@ package struct KeyState: Sendable {
     /// The longest string, once the cluster has adopted `FormatVersion.largeValues`.
     package static let valueBytesMax = StringJournal.bytesMax
 
-    /// The key.
     package let name: ObjectName
-    /// The time at which it was read, in milliseconds since 1970.
+    /// The time at which the key was read, in milliseconds since 1970.
     package private(set) var now: UInt64
-    /// What its write has seen.
+    /// The causal context that was read, which the write supersedes.
     package let context: VersionVector
-    /// The type of collection; nil for a string, and where there is nothing.
+    /// The type of the collection, or nil for a string or a missing key.
     package private(set) var kind: Collection.Kind?
     /// When the key expires, in milliseconds since 1970; nil for never.
     package private(set) var expiry: UInt64?
-    /// Whether a collection was read that shows no member: all fields have expired, or two sides have each removed what the other left. The key
-    /// does not exist then.
+    /// Whether the stored collection has no visible members, in which case the key does not exist. Either all its
+    /// fields have expired, or concurrent writes have together removed all members.
     package private(set) var isHollow = false
     /// Whether a command has asked for `hashOrder`.
     private(set) var isScanned = false
-    /// The lock under which it was read.
+    /// The lock under which the key was read.
     package var lock: RequestID?
-    /// The newest format that its write may use.
+    /// The newest format that the write may use.
     var format = FormatVersion.first
-    /// How large the collections of its bucket may grow.
+    /// The size limits for collections in the key's bucket.
     package var limits = CollectionLimits.ordinary
 
     let stored: Stored?
-    /// Nil where there is nothing. Empty where only the head was read, for a collection that was changed, and for `pages`.
+    /// Nil if the key does not exist. Empty after a head-only read, for a changed collection, and if `pages` is set.
     private(set) var value: ByteBuffer?
     /// The string, if it was read from a journal or is large and was changed in part.
     private(set) var pages: PagedString?
-    /// The bytes of `pages` that were written since its journal was read; nil if the string does not continue a journal.
+    /// The ranges of `pages` written since the journal was read, or nil if the string does not continue a journal.
     private(set) var writtenRanges: [Range<Int>]?
-    /// The collection, as soon as somebody has looked at it.
+    /// The collection, which is decoded on first access.
     private(set) var members: Collection?
     private(set) var edit = Edit.none
-    /// Whether nothing of what was read remains.
+    /// Whether the value that was read has been replaced or deleted entirely.
     private(set) var isReplaced = false
     /// Whether a command has set or removed the TTL.
     private(set) var hasNewLifetime = false
-    /// Whether it was read as a part of a long list.
+    /// Whether the key is a segment of a long list.
     var isSegment = false
-    /// Whether it is written for the write's sake.
+    /// Whether the key must be written even though no command has changed it. See `touch` and `replay`.
     private(set) var isTouched = false
-    /// Whether the expiry of a field that was read, or a new expiry, was compared with the time. One in the past can delete or replace
-    /// the key, and so leaves no other trace.
+    /// Whether the expiry of a stored field, or a new expiry, was compared with the current time. This needs a flag
+    /// because an expiry in the past can delete or replace the key, and then leaves no other trace.
     private var hasJudgedExpiry = false
-    /// Whether a command has changed its members without making it smaller.
+    /// Whether a command has changed the members without making the collection smaller.
     private(set) var hasGrown = false
-    /// Whether its commands are of those that Redis runs when it is full.
+    /// Whether the write may use a full disk's reserve. This applies to commands that Redis allows when out of memory.
     var mayUseReserve = false
-    /// Set if it is written for another region's sake, and not for a client.
+    /// Set if the key is written on behalf of another region instead of a client.
     private(set) var replay: Replay?
-    /// That of a string which was put.
+    /// The metadata of the string that was last stored with `put`.
     private(set) var metadata = VersionMetadata.none
 
     /// Whether a client that is blocked on the stream under this key may now get another reply.
     var concernsReaders = false
 
-    /// Counts accesses within a transaction, which orders its writes by the four marks below; 0 stands for never.
+    /// The number of the current access within the transaction. The four fields below record this number, or 0 for
+    /// never, and the transaction orders its writes by them.
     var access = 1
     private(set) var changedAt = 0
-    /// When it last gained a member, gave up what may go to another key, and was deleted.
+    /// The accesses at which the key last gained a member, gave up data that may move to another key, and was deleted.
     private(set) var gainedAt = 0
     private(set) var handedOverAt = 0
     private(set) var removedAt = 0
 
-    /// What a node has replied to a get. `journal` reads a journal on from what the caller knows of it.
+    /// Decodes the node's response to a get. `journal` decodes a journal, and may continue one that the caller has
+    /// cached.
     ///
-    /// A read without a lock passes its start as `fieldsAt`, which replaces `now` for a hash with expiring fields. A field
-    /// that expires later may have received a new TTL since the replicas were read.
+    /// A read without a lock passes its start time as `fieldsAt`, which replaces `now` for a hash with expiring fields.
+    /// A field that expires later may have received a new TTL since the replicas were read.
     package init(
         _ response: ClientResponse, _ name: ObjectName, at now: WallTime, fieldsAt: WallTime? = nil,
         isHead: Bool = false,
@@ -131,7 +133,7 @@ package struct KeyState: Sendable {
             self.kind = latest.collectionKind
             let stored = Stored(latest, isHead || latest.journal == nil ? nil : journal(latest))
             (self.context, self.stored, self.members) = (siblings.context, stored, stored.journal?.all)
-            // A delete of a counter or a collection is stored as a value that has expired, which a clock that is far behind shows.
+            // A deleted counter or collection is stored as an expired value, which a very slow clock would show.
             guard !latest.metadata.isEnding else { return }
             (self.value, self.expiry) = (latest.value, latest.expiry?.milliseconds)
             if !isHead, latest.isStringJournal {
@@ -154,16 +156,16 @@ package struct KeyState: Sendable {
 
     /// Whether the key has a value.
     package var exists: Bool { self.value != nil }
-    /// Its TTL in milliseconds; nil for none.
+    /// The remaining TTL in milliseconds, or nil if the key does not expire.
     package var ttl: UInt64? { self.expiry.map { $0 - min($0, self.now) } }
-    /// About how many bytes the value is stored in.
+    /// The approximate stored size of the value.
     package var bytes: Int {
         guard let value = self.value else { return 0 }
         return self.members?.bytes ?? self.pages?.count ?? value.readableBytes
     }
     /// The longest string that may be stored.
     package var stringBytesMax: Int { StringJournal.bytesMax(in: self.format) }
-    /// About what the value takes in memory.
+    /// The approximate memory use of the value.
     var footprint: Int {
         let items = self.members?.count(at: 0) ?? self.writtenRanges?.count ?? 0
         return self.bytes + items * Reservation.itemBytes
@@ -178,30 +180,31 @@ package struct KeyState: Sendable {
         return isWhole && self.isChanged ? self.footprint : 0
     }
 
-    /// Names the value that was read: any write gives the key another stamp.
+    /// Identifies the value that was read. Every write gives the key a new stamp.
     package var stamp: Dot? {
         self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot
     }
 
-    /// The date of the latest write that was read.
+    /// The timestamp of the latest write that was read.
     package var date: HybridTime? { self.stored?.version.time }
 
-    /// What was read, without the value.
+    /// The version that was read.
     package var version: KeyVersion { KeyVersion(stamp: self.stamp, context: self.context) }
 
-    /// Whether the key was written since `earlier` was read, also by a write that is deleted, hidden or not stored yet.
+    /// Whether the key was written since `earlier` was read, even by a write that is deleted, hidden or not yet stored.
     package func isChanged(since earlier: KeyVersion) -> Bool {
         self.isChanged || self.stamp != earlier.stamp || !earlier.context.descends(from: self.context)
     }
 
-    /// The collection of that type, without members where there is nothing. `byName` where no place or rank is looked at.
+    /// Returns the collection of type `kind`, which is empty if the key does not exist. Pass `byName` if members are
+    /// not accessed by index or rank.
     package mutating func collection(_ kind: Collection.Kind, byName: Bool = false) throws(KeyError) -> Collection {
         let all = try self.head(kind, byName: byName)
         guard byName || !all.isLong else { throw .longList }
         return all
     }
 
-    /// The same for who knows that a list may be long.
+    /// Returns the list. Unlike `collection`, this accepts a long list, so the caller must handle segments.
     package mutating func list() throws(KeyError) -> Collection { try self.head(.list, byName: false) }
 
     private mutating func head(_ kind: Collection.Kind, byName: Bool) throws(KeyError) -> Collection {
@@ -211,7 +214,7 @@ package struct KeyState: Sendable {
         return self.members ?? Collection(kind)
     }
 
-    /// The members of a collection that was looked at, in the order in which they are scanned.
+    /// Returns the members in scan order, or nil if the collection has not been decoded.
     package mutating func hashOrder() -> Ranking? {
         self.isScanned = true
         return self.members?.hashOrder()
@@ -226,7 +229,7 @@ package struct KeyState: Sendable {
 
     // MARK: - Changing
 
-    /// Stores a string, which lives until `expiry` or for as long as its bucket says.
+    /// Stores a string. If `expiry` is nil, the bucket's default TTL applies.
     package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil, metadata: VersionMetadata = .none)
         throws(KeyError)
     {
@@ -238,14 +241,14 @@ package struct KeyState: Sendable {
         (self.edit, self.changedAt) = (.value, self.access)
     }
 
-    /// Stores a HyperLogLog that has all elements of the one that is there, and keeps the TTL.
+    /// Stores a HyperLogLog that includes all elements of the current one, and keeps the TTL.
     package mutating func extend(to all: HyperLogLog) throws(KeyError) {
         let followsSet = if case .value = self.edit { self.exists } else { false }
         try self.put(all.encoded, expiry: self.expiry)
         if !followsSet { self.edit = .hyperLogLog }
     }
 
-    /// Writes `bytes` into a string at an offset, with zeros before them where it is shorter; returns its length.
+    /// Writes `bytes` into the string at `offset`, padding a shorter string with zeros. Returns the new length.
     @discardableResult
     package mutating func write(_ bytes: ByteBuffer, at offset: Int64) throws(KeyError) -> Int {
         guard self.kind == nil else { throw .wrongType }
@@ -271,7 +274,7 @@ package struct KeyState: Sendable {
         return self.bytes
     }
 
-    /// Takes over the value and the expiry of another key, which exists.
+    /// Copies the value and the expiry of another key, which must exist.
     package mutating func put(copyOf other: KeyState) throws(KeyError) {
         var other = other
         guard let kind = other.kind else {
@@ -289,7 +292,7 @@ package struct KeyState: Sendable {
         (self.isReplaced, self.hasNewLifetime) = (true, other.expiry != nil)
     }
 
-    /// Adds to a counter, which begins at 0 and keeps its TTL; returns the sum.
+    /// Adds to a counter and returns the sum. A missing key counts as 0, and the TTL is kept.
     @discardableResult
     package mutating func increment(by change: Int64) throws(KeyError) -> Int64 {
         let (sum, overflow) = (try self.integer() ?? 0).addingReportingOverflow(change)
@@ -304,13 +307,13 @@ package struct KeyState: Sendable {
         return sum
     }
 
-    /// Changes the collection of that type. One without members does not exist any more.
+    /// Changes the collection of type `kind`. If no member is left, the key is deleted.
     package mutating func change<Result>(
         _ kind: Collection.Kind, byName: Bool = false, _ body: (inout Collection) -> Result
     ) throws(KeyError) -> Result {
         guard !self.exists || self.kind == kind else { throw .wrongType }
         if self.exists { try self.load(byName: byName) }
-        // No other copy, or each change would make one.
+        // The members are taken out, because a second reference would make each change copy them.
         var members = (self.exists ? self.members.take() : nil) ?? Collection(kind)
         let before = members.changeCount
         let putCount = members.putCount
@@ -329,7 +332,7 @@ package struct KeyState: Sendable {
         return result
     }
 
-    /// Gives a key that exists another expiry; nil for none. One in the past deletes it.
+    /// Sets the expiry of an existing key, or removes it if `expiry` is nil. An expiry in the past deletes the key.
     package mutating func expire(at expiry: UInt64?) {
         if let expiry, self.isPast(expiry) { return self.remove() }
         (self.expiry, self.changedAt, self.hasNewLifetime) = (expiry, self.access, true)
@@ -342,7 +345,7 @@ package struct KeyState: Sendable {
         return expiry <= self.now
     }
 
-    /// Whether another time could have led to another result of what was done with the key.
+    /// Whether the results of the commands on this key could differ if the current time were different.
     var dependsOnTime: Bool {
         self.hasJudgedExpiry || self.expiry != nil || self.members?.hasExpiringMembers ?? false
     }
@@ -357,10 +360,11 @@ package struct KeyState: Sendable {
         (self.isReplaced, self.hasNewLifetime) = (true, false)
     }
 
-    /// Notes that what is taken out now may go to another key, which is then written first.
+    /// Notes that the data removed next may move to another key, which must then be written first.
     package mutating func noteHandOver() { if self.exists { self.handedOverAt = self.access } }
 
-    /// Lets a hollow collection expire, so that listings lose it. A delete could not be undone by a clock that is set right.
+    /// Makes a hollow collection expire, so that it disappears from listings. It is not deleted, because a delete could
+    /// not be undone when a wrong clock is corrected.
     mutating func retire() {
         guard self.isHollow, case .none = self.edit else { return }
         self.isReplaced = false
@@ -369,7 +373,7 @@ package struct KeyState: Sendable {
         )
     }
 
-    /// Has it written as it is, so that what was read is final.
+    /// Forces a write of the unchanged key, which makes the state that was read final.
     mutating func touch() {
         if !self.isChanged, self.context != VersionVector() { (self.edit, self.isTouched) = (.expiry, true) }
     }
@@ -386,10 +390,11 @@ package struct KeyState: Sendable {
         self.isTouched = true
     }
 
-    /// Takes another form of the same list.
+    /// Replaces the list with another representation of the same elements.
     package mutating func replaceMembers(with list: Collection) { self.members = list }
 
-    /// Whether it is a collection above the limit that has grown since it had so many bytes, or since it was read.
+    /// Whether the key is a collection above the size limit that has grown. Growth is measured against `bytes`, or
+    /// against the stored size if `bytes` is nil.
     package func isTooLarge(after bytes: Int? = nil) -> Bool {
         guard let kind = self.kind,
             self.bytes > (kind == .stream ? self.limits.streamBytesMax : self.collectionBytesMax)
@@ -409,10 +414,10 @@ package struct KeyState: Sendable {
 }
 
 extension Collection {
-    /// A measure that every removal lowers. The head of a long list has as many bytes after a pop as before.
+    /// A size that every removal lowers. Lists use their length, because a pop does not shrink a long list's head.
     fileprivate var extent: Int { self.kind == .list ? self.length : self.bytes }
 
-    /// Adds to a field, which begins at 0 and keeps its TTL; returns the sum.
+    /// Adds to a hash field and returns the sum. A missing field counts as 0, and the field's TTL is kept.
     @discardableResult
     package mutating func increment(_ field: ByteBuffer, by change: Int64, at now: UInt64) throws(KeyError) -> Int64 {
         guard let number = self.value(of: field, at: now).map(Counter.number) ?? 0 else { throw .notInteger }

@@ -2,35 +2,37 @@ package import GyreBase
 package import GyreMessages
 package import NIOCore
 
-/// A sample of the keys that clients have asked one node for in the last seconds, over all protocols.
+/// A sample of the keys that clients have requested from one node in the last few seconds, over all protocols.
 ///
-/// A request that is not sampled costs one subtraction. Every second takes about the same number of samples, each of which stands for as many
-/// requests as that takes; so a node with little to do counts exactly. Samples are added up only when somebody asks.
+/// A request that is not sampled costs one subtraction. The sampling rate adapts to take about the same number of
+/// samples each second, and each sample is weighted by that rate. A lightly loaded node therefore counts exactly.
+/// Samples are aggregated only on request.
 package final class KeyTraffic {
-    /// What the samples say of one key.
+    /// The estimated traffic of one key.
     package struct Estimate: Hashable, Sendable {
         package let bucket: ByteBuffer
         package let key: ByteBuffer
         package var reads: UInt64 = 0
         package var writes: UInt64 = 0
-        /// That of the sum of the two; 0 where they are exact.
+        /// The variance of `reads + writes`, or 0 if the counts are exact.
         package var variance: Double = 0
     }
 
-    /// How far samples go back.
+    /// How long samples are kept.
     package static let window = TimeSpan.seconds(10)
     private static let samplesPerSecond: UInt64 = 1_000
-    /// Whenever a second has taken so much more memory, it samples half as often: no burst takes more than a few times this.
+    /// The sampling rate is halved each time that a second's samples grow by this size. A burst therefore uses at most
+    /// a few times this much memory.
     private static let bytesPerStride = 256 << 10
-    /// What a sample counts as besides its name.
+    /// The memory charged for a sample in addition to its name.
     private static let sampleBytes = 128
 
     private struct Sample {
         let token: Token
-        /// How many requests it stands for.
+        /// The number of requests that the sample represents.
         let weight: UInt64
         let isWrite: Bool
-        /// Where bucket and key are among the names of its second.
+        /// The offset of the bucket and the key in `Second.names`.
         let start: Int
         let bucketBytes: Int
         let keyBytes: Int
@@ -39,9 +41,9 @@ package final class KeyTraffic {
     private struct Second {
         let began: Instant
         var samples: [Sample] = []
-        /// Copies, since a name is a part of all that came with it.
+        /// The sampled names. They are copied, because a slice would keep its whole receive buffer alive.
         var names = ByteBuffer()
-        /// Requests so far, and those until the next sample.
+        /// The number of requests so far, plus those remaining until the next sample.
         var requests: UInt64 = 0
         var bytesAtStride = 0
     }
@@ -54,7 +56,6 @@ package final class KeyTraffic {
     private var current = Second(began: .start)
     private var past: [Second] = []
 
-    /// Nothing was asked for yet.
     package init(seed: UInt64) {
         self.random = SeededRandom(seed: seed)
         self.drawGap()
@@ -62,15 +63,15 @@ package final class KeyTraffic {
 
     // MARK: - Requests
 
-    /// A client reads or writes a key.
+    /// Records a read or a write of a key.
     package func note(_ name: ObjectName, isWrite: Bool) { if self.isDue() { self.sample(name, isWrite: isWrite) } }
 
-    /// The same for all keys of a command.
+    /// Records a read or a write of each key of a command.
     package func note(_ names: [ObjectName], isWrite: Bool) {
         for place in names.indices where self.isDue() { self.sample(names[place], isWrite: isWrite) }
     }
 
-    /// The same for a request; most of those of administrators are about no key.
+    /// Records a get or a write. Listings and administrative requests are ignored.
     package func note(_ request: ClientRequest) {
         switch request {
         case .get: if self.isDue(), let name = request.name { self.sample(name, isWrite: false) }
@@ -102,13 +103,14 @@ package final class KeyTraffic {
         self.drawGap()
     }
 
-    /// Gaps differ, or a client that goes round a few keys would always be seen at the same one.
+    /// Draws a random gap. With a fixed gap, a client that cycles through a few keys could always be sampled at the
+    /// same key.
     private func drawGap() {
         self.countdown = 1 + self.random.below(2 * self.stride - 1)
         self.current.requests += self.countdown
     }
 
-    /// Wanted once a second, and not more often.
+    /// Starts a new sampling period. Call this once a second, and not more often.
     package func beginSecond(at now: Instant) {
         self.current.requests -= self.countdown
         self.stride = max(1, (self.current.requests + Self.samplesPerSecond - 1) / Self.samplesPerSecond)
@@ -120,16 +122,15 @@ package final class KeyTraffic {
 
     // MARK: - Results
 
-    /// When the oldest second began that is kept.
+    /// The start of the oldest second whose samples are kept.
     package var began: Instant { (self.past.first ?? self.current).began }
 
-    /// Requests since then, exactly; one for several keys counts for each.
+    /// The exact number of requests since `began`. A request for several keys counts once for each key.
     package var requests: UInt64 { self.past.reduce(self.current.requests - self.countdown) { $0 + $1.requests } }
 
-    /// Samples that are kept.
     package var sampleCount: Int { self.past.reduce(self.current.samples.count) { $0 + $1.samples.count } }
 
-    /// The keys with the most requests since then, the hottest first.
+    /// Returns the keys with the most requests since `began`, hottest first.
     package func hottest(_ count: Int) -> [Estimate] {
         var places: [Token: Int] = [:]
         var estimates: [Estimate] = []

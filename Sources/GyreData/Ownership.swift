@@ -2,7 +2,7 @@ package import GyreBase
 import NIOCore
 
 extension Array {
-    /// Returns all elements and keeps none, so that they have one owner.
+    /// Returns all elements and leaves the array empty, so that the caller has the only reference to them.
     package mutating func takeAll() -> [Element] {
         var all: [Element] = []
         swap(&all, &self)
@@ -11,7 +11,7 @@ extension Array {
 }
 
 extension ObjectName {
-    /// The same in memory of its own: a slice keeps all that was received with it.
+    /// A copy with its own storage for the key. A slice would keep its whole receive buffer alive.
     package var copied: ObjectName {
         (try? ObjectName(bucket: self.bucket, key: ByteBuffer(bytes: self.key.readableBytesView))) ?? self
     }

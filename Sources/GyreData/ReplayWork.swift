@@ -13,7 +13,7 @@ extension Executor {
     }
 }
 
-/// One `ReplayRequest` on its way through the executor.
+/// The executor's work for one `ReplayRequest`.
 private final class ReplayWork: Work {
     private let request: ReplayRequest
     private unowned let store: any Store
@@ -103,7 +103,8 @@ private final class ReplayWork: Work {
         }
     }
 
-    /// An empty result is left to the siblings, which hide the key without a delete that no client has made.
+    /// Stores the merged members. An empty result is not stored, because that would be a delete that no client has
+    /// made. The siblings hide the key instead.
     private func take(_ members: Collection, _ replay: KeyState.Replay, into key: inout KeyState) {
         guard !members.isEmpty(at: key.now) else { return }
         var members = members

@@ -1,26 +1,26 @@
 /// A limited amount of memory, in bytes.
 package protocol Memory: AnyObject {
-    /// The limit.
+    /// The limit, in bytes.
     var most: Int { get }
-    /// What may still be taken.
+    /// The number of bytes that are still available.
     var left: Int { get }
-    /// Counts bytes that are taken, or given back, whether there is room or not.
+    /// Records bytes as allocated, or as freed if `change` is negative. This does not check the limit.
     func count(_ change: Int)
 }
 
 extension Memory {
-    /// Whether a reply of so many bytes may be kept for its client.
+    /// Whether a reply of this size may be buffered for its client.
     package func hasRoom(for bytes: Int) -> Bool { bytes <= Reservation.freeBytes || bytes <= self.left }
 }
 
-/// A part of some memory with a sum and a limit of its own.
+/// A part of a larger `Memory`, with its own usage and limit.
 package final class Account: Memory {
     package let most: Int
-    /// What is taken.
+    /// The number of bytes in use.
     package private(set) var bytes = 0
     private let whole: (any Memory)?
 
-    /// Whatever is taken here counts in `whole` too.
+    /// Bytes that are counted in this account are also counted in `whole`.
     package init(most: Int, of whole: (any Memory)?) { (self.most, self.whole) = (most, whole) }
 
     package var left: Int { max(0, self.most - self.bytes) }
@@ -30,24 +30,26 @@ package final class Account: Memory {
         self.whole?.count(change)
     }
 
-    /// Whether so many bytes of a request may be taken in, `after` those that it has. Short ones have some more room, so that long ones cannot keep them out.
+    /// Whether `bytes` more of a request may be accepted, of which `after` bytes were already received. Short requests
+    /// may exceed the limit slightly, so that long ones cannot starve them.
     package func admits(_ bytes: Int, after: Int = 0) -> Bool {
         self.bytes + bytes <= self.most + (after + bytes <= Reservation.freeBytes ? self.most / 16 : 0)
     }
 }
 
-/// Bytes that count in some memory until the reservation is dropped.
+/// Bytes that are counted in a `Memory` until the reservation is destroyed.
 package struct Reservation: ~Copyable {
-    /// So many bytes are granted even when the memory is full: whoever takes little is served, and a full node can be looked at.
+    /// This many bytes are granted even when the memory is full, so that small requests are still served and a full
+    /// node can be inspected.
     package static let freeBytes = 64 << 10
-    /// About what it takes to keep a key or an argument, besides its bytes.
+    /// The approximate memory overhead of one key or argument.
     package static let itemBytes = 128
 
     private let memory: any Memory
-    /// What is reserved. Setting it asks for no room.
+    /// The reserved size. Setting it does not check the limit.
     package var bytes: Int { didSet { if self.bytes != oldValue { self.memory.count(self.bytes - oldValue) } } }
 
-    /// Reserves what is there already.
+    /// Reserves `bytes` that are already allocated, without checking the limit.
     package init(_ bytes: Int = 0, in memory: any Memory) {
         (self.memory, self.bytes) = (memory, bytes)
         if bytes != 0 { memory.count(bytes) }
@@ -55,7 +57,7 @@ package struct Reservation: ~Copyable {
 
     deinit { if self.bytes != 0 { self.memory.count(-self.bytes) } }
 
-    /// Reserves more; false when there is no room, and then nothing was taken.
+    /// Reserves additional bytes. Returns false, and reserves nothing, if there is no room.
     package mutating func grow(by bytes: Int) -> Bool {
         guard self.bytes + bytes <= Self.freeBytes || bytes <= self.memory.left else { return false }
         self.bytes += bytes

@@ -7,10 +7,11 @@ extension Executor {
     /// How many names are tried. If none of them has a quorum, the first is used and the write reports the failure.
     private static let candidatesMax = 64
 
-    /// The family for new segments of the list `name`, which already references the families in `referenced`.
+    /// Returns the family for new segments of the list `name`, which already references the families in `referenced`.
     ///
-    /// Each key has a fixed sequence of families that begins with its token. The list stays in the one that it
-    /// references, because it is already registered there. Otherwise it must be able to write the registry.
+    /// Each key has a fixed sequence of families that begins with its token. A family that the list references is
+    /// preferred, because the list is already registered there. Otherwise the first family whose registry has a write
+    /// quorum is chosen.
     func family(toSeal name: ObjectName, referenced: Set<UInt64>) -> UInt64 {
         let token = name.token.rawValue
         let families = [token] + (1..<Self.candidatesMax).map { StableHash.xxh3(token, seed: UInt64($0)) }

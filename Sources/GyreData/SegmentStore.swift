@@ -3,7 +3,8 @@ package import GyreCausality
 package import GyreMessages
 package import NIOCore
 
-/// Reads and writes the segments of long lists for the executor. They never change, so those that were read last stay here.
+/// Reads and writes the segments of long lists for the executor. Segments are immutable, so recently read ones are
+/// cached.
 final class SegmentStore {
     private static let idleMost = TimeSpan.seconds(10)
 
@@ -12,7 +13,7 @@ final class SegmentStore {
     private let bytesMax: Int
     private var known: [ObjectName: (key: KeyState, usedAt: Instant)] = [:]
     private var reservation: Reservation
-    /// After a failure, lists that still have room are not sealed until then.
+    /// After a failure to seal, lists that still have room are not sealed until this time.
     var restsUntil = Instant.start
 
     init(_ store: any Store, _ memory: any Memory, timeout: TimeSpan) {
@@ -24,7 +25,8 @@ final class SegmentStore {
         self.store.ask(request, timeout: self.timeout, then: then)
     }
 
-    /// Any copy will do, so one replica is asked first. `Failure.missingSegment` where most owners have none.
+    /// Reads a segment. Any copy is valid, so one replica is tried before a quorum. Fails with `Failure.missingSegment`
+    /// if the quorum does not have the segment.
     func read(
         _ name: ObjectName, reads: QuorumSize = .one, through sender: (any RequestSender)? = nil,
         then: @escaping (Result<KeyState, Failure>) -> Void
@@ -52,7 +54,7 @@ final class SegmentStore {
 
     private func keep(_ key: KeyState) {
         self.forget(key.name)
-        // Segments of single elements could be very many.
+        // Limit the count too, because segments with a single element could be very numerous.
         while self.reservation.bytes + key.bytes > self.bytesMax || self.known.count >= 256,
             let oldest = self.known.min(by: { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) })
         { self.forget(oldest.key) }
@@ -66,7 +68,7 @@ final class SegmentStore {
 }
 
 extension SegmentID {
-    /// The request that stores it on so many owners.
+    /// Returns the request that stores this segment on `writes` owners.
     package func put(_ value: ByteBuffer, _ id: RequestID, writes: QuorumSize, need: DiskNeed = .addition)
         -> ClientRequest
     {
@@ -80,14 +82,14 @@ extension SegmentID {
 }
 
 extension ObjectName {
-    /// The list that a field of a registry stands for; nil for a pin.
+    /// Decodes the name of a list from a field of a registry. Returns nil if the field is a pin.
     package init?(registryField field: ByteBuffer, value: ByteBuffer) {
         guard value.readableBytes == 0 else { return nil }
         var reader = ByteReader(field)
         try? self.init(decoding: &reader)
     }
 
-    /// What stands for a list in a registry.
+    /// The field that represents this list in a registry.
     package var registryField: ByteBuffer {
         var writer = ByteWriter()
         self.encode(into: &writer)
@@ -96,7 +98,7 @@ extension ObjectName {
 }
 
 extension Executor {
-    /// Changes one key in a transaction; `then` is told whether that has committed.
+    /// Changes one key in a transaction. `then` receives whether the transaction has committed.
     func change(_ name: ObjectName, _ body: @escaping (inout KeyState) throws -> Bool, then: @escaping (Bool) -> Void) {
         self.run(KeyWork(name, body, then), on: [name], [.exclusive, .atomic, .alone, .skipsAdmission])
     }

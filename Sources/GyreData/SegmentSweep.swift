@@ -3,15 +3,15 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Deletes the segments that no list names any more; docs/internals/collections.md#garbage-collection-of-segments has
-/// the proof. Whatever fails waits for the next sweep.
+/// Deletes the segments that no list references any more. After a failure, the next sweep tries again. The proof of
+/// correctness is in docs/internals/collections.md#garbage-collection-of-segments.
 final class SegmentSweep {
     private static let interval = TimeSpan.seconds(10)
 
-    /// What one sweep leaves to the next.
+    /// The state that one sweep passes to the next.
     private struct Notes {
         var unnamed: Set<SegmentID> = []
-        /// The keys that had no TTL, each with its context then.
+        /// The keys that had no TTL, each with the causal context that it had.
         var lasting: [ObjectName: VersionVector] = [:]
     }
 
@@ -20,7 +20,7 @@ final class SegmentSweep {
         let number: UInt64
         var registry: KeyState?
         var holders: [ObjectName] = []
-        /// The holders that name a segment of it.
+        /// The registered lists that reference a segment of this family.
         var busy: Set<ObjectName> = []
         var unnamed: Set<SegmentID> = []
         var due: [(id: SegmentID, context: VersionVector)] = []
@@ -58,7 +58,7 @@ final class SegmentSweep {
                 if let id { self.families[number]?.unnamed.insert(id) }
             }
             if let next = page.next { return self.list(from: next) }
-            // A segment of another region comes before its head.
+            // A segment from another region arrives before the head that references it.
             if self.families.isEmpty { self.next() } else { self.awaitRegions(then: self.next) }
         }
     }
@@ -96,7 +96,7 @@ final class SegmentSweep {
             self.read(name) { done($0.map { self.note($0, in: family) } ?? false) }
         } then: {
             self.notes.unnamed.formUnion(family.unnamed)
-            // A restore may store one anew, which a delete with this context leaves alone.
+            // Read each segment's context. If a restore stores it again, a delete with this context spares it.
             self.each(family.unnamed.intersection(self.last.unnamed).sorted { $0.name < $1.name }) { id, done in
                 self.read(id.name, headOnly: true) { key in
                     if let key { family.due.append((id, key.context)) }
@@ -120,12 +120,12 @@ final class SegmentSweep {
                     return self.note(key, in: family)
                 }, then: done)
         } then: {
-            // Another region may have renamed the list before it knew of that.
+            // Another region may have renamed the list before it received these writes.
             self.awaitRegions { self.recheck(family) }
         }
     }
 
-    /// Another region may have sealed a list in the meantime, which does not register the list again.
+    /// Reads the lists again, because another region may have sealed one meanwhile without registering it again.
     private func recheck(_ family: Family) {
         self.each(self.executor.store.isLinked ? family.holders : []) { name, done in
             self.read(name) { done($0.map { self.note($0, in: family) } ?? false) }
@@ -155,7 +155,8 @@ final class SegmentSweep {
         }
     }
 
-    /// Takes note of what a holder names; false where that is not known, or may still come back.
+    /// Records the segments that a registered list references. Returns false if they are unknown, or if an earlier
+    /// value of the key may still reappear.
     private func note(_ key: KeyState, in family: Family) -> Bool {
         var key = key
         let before = self.last.lasting[key.name]
@@ -179,7 +180,7 @@ final class SegmentSweep {
         }
     }
 
-    /// Goes on to the next family unless all succeed.
+    /// Runs `body` for each item, and calls `then` if all succeed. Otherwise the sweep skips to the next family.
     private func each<Item>(
         _ items: [Item], _ body: @escaping (Item, @escaping (Bool) -> Void) -> Void, then: @escaping () -> Void
     ) {

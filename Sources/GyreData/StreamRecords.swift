@@ -2,19 +2,19 @@ import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// The keys of the members of a stream that are no entries. They sort behind all entries. Frozen bytes, like the values below;
-/// docs/internals/storage-format.md has them.
+/// The keys of the stream members that are not entries. They sort after all entries. Their encoding, like that of the
+/// values below, must not change (docs/internals/storage-format.md).
 enum StreamKey {
-    /// What a group has several of.
+    /// The kinds of members of which a group can have several.
     enum Part: UInt8, CaseIterable { case consumer, pending, late }
 
     static let header = Self.prefix(0)
-    /// The name of the group follows.
+    /// The prefix of the key of a group, which is followed by the group's name.
     static let groups = Self.prefix(1)
 
     private static func prefix(_ tag: UInt8) -> ByteBuffer { EntryID.max.key.followed(by: ByteBuffer(integer: tag)) }
 
-    /// The name of the consumer follows, or the key of the entry.
+    /// Returns the prefix of a group's members of one kind. It is followed by a consumer's name or an entry's key.
     static func prefix(_ part: Part, of group: ByteBuffer) -> ByteBuffer {
         var key = Self.prefix(2)
         var writer = ByteWriter(taking: &key)
@@ -23,7 +23,7 @@ enum StreamKey {
         return writer.finish()
     }
 
-    /// The least key behind all that begin with one of these prefixes.
+    /// Returns the lowest key that sorts after all keys with `prefix`, which must be one of the prefixes above.
     static func end(of prefix: ByteBuffer) -> ByteBuffer {
         var key = prefix
         key.setInteger((prefix.readableBytesView.last ?? 0) + 1, at: key.writerIndex - 1)
@@ -31,7 +31,7 @@ enum StreamKey {
     }
 }
 
-/// What a stream knows besides its entries and groups. Pure value.
+/// The metadata of a stream, apart from its entries and groups.
 package struct StreamHeader: Sendable {
     /// The highest ID that was ever added.
     package var lastID = EntryID.zero
@@ -39,9 +39,9 @@ package struct StreamHeader: Sendable {
     package var maxDeletedID = EntryID.zero
     /// How many entries were ever added.
     package var entriesAdded: UInt64 = 0
-    /// How many entries its writer has left.
+    /// The number of entries after the write that stored this header.
     var count: UInt64 = 0
-    /// The writes that its writer had seen.
+    /// The causal context of the write that stored this header.
     var seen = VersionVector()
 
     init() {}
@@ -61,19 +61,19 @@ package struct StreamHeader: Sendable {
     }
 }
 
-/// How far a consumer group has read. Pure value.
+/// How far a consumer group has read.
 package struct GroupCursor: Sendable {
     package let name: ByteBuffer
     /// The highest ID that was delivered.
     package var lastID: EntryID
-    /// Nil where that is not known.
+    /// The number of entries that the group has read, or nil if that is unknown.
     package var entriesRead: UInt64?
-    /// Where the last `XGROUP CREATE` or `SETID` has put it.
+    /// The position that the last `XGROUP CREATE` or `XGROUP SETID` has set.
     var start: EntryID
-    /// How often `SETID` has done so.
+    /// How often `XGROUP SETID` has moved the cursor.
     var epoch: UInt64 = 0
 
-    /// One that begins there.
+    /// Creates a cursor that starts at `lastID`.
     package init(name: ByteBuffer, lastID: EntryID, entriesRead: UInt64?) {
         (self.name, self.lastID, self.entriesRead, self.start) = (name, lastID, entriesRead, lastID)
     }
@@ -133,7 +133,8 @@ extension ByteWriter {
     }
 }
 
-/// Records have checksums, so only a client that stores its own bytes as a stream makes a value that is too short. It reads as zeros.
+/// Missing bytes are read as zeros. Records have checksums, so a value can be too short only if a client has stored
+/// arbitrary bytes as a stream.
 extension ByteReader {
     fileprivate mutating func number() -> UInt64 { (try? self.readVarint()) ?? 0 }
     fileprivate mutating func entryID() -> EntryID { EntryID(milliseconds: self.number(), sequence: self.number()) }

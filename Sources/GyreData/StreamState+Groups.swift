@@ -1,27 +1,26 @@
 import GyreCausality
 package import NIOCore
 
-/// Consumer groups. All of this needs a stream that is reconciled, as one is while it is changed.
+/// Consumer groups. These methods require a reconciled stream. A stream is always reconciled inside `change`.
 extension StreamState {
     // MARK: - Groups
 
-    /// In the order of their names.
+    /// The groups, sorted by name.
     package var groups: [GroupCursor] { Array(self.all(StreamKey.groups) { GroupCursor($0, $1) }) }
 
-    /// Nil where there is none of that name.
     package func group(_ name: ByteBuffer) -> GroupCursor? {
         self.members.value(of: StreamKey.groups.followed(by: name), at: 0).map { GroupCursor(name, $0) }
     }
 
-    /// Stores a cursor that has gone forward.
+    /// Stores a cursor that has advanced.
     package mutating func put(_ group: GroupCursor) {
         self.members.put(StreamKey.groups.followed(by: group.name), group.encoded)
         self.needsHeader = true
     }
 
-    /// Creates a group, or sets its cursor anywhere.
+    /// Creates a group, or moves its cursor to any position.
     package mutating func set(_ group: GroupCursor) {
-        // A claim that was concurrent with the end of an earlier group of that name has left its parts.
+        // Members of an earlier group with this name may remain if a claim was concurrent with its deletion.
         for part in self.group(group.name) == nil ? StreamKey.Part.allCases : [.late] {
             self.remove(self.places(StreamKey.prefix(part, of: group.name)))
         }
@@ -31,7 +30,7 @@ extension StreamState {
         self.concernsReaders = true
     }
 
-    /// False where there is no such group.
+    /// Deletes a group. Returns false if it does not exist.
     package mutating func destroy(_ group: ByteBuffer) -> Bool {
         guard self.members.remove(StreamKey.groups.followed(by: group), at: 0) else { return false }
         for part in StreamKey.Part.allCases { self.remove(self.places(StreamKey.prefix(part, of: group))) }
@@ -41,12 +40,11 @@ extension StreamState {
 
     // MARK: - Consumers
 
-    /// In the order of their names.
+    /// Returns the consumers of a group, sorted by name.
     package func consumers(of group: ByteBuffer) -> [StreamValue.Consumer] {
         Array(self.all(StreamKey.prefix(.consumer, of: group)) { StreamValue.Consumer($0, $1) })
     }
 
-    /// Nil where the group has none of that name.
     package func consumer(_ name: ByteBuffer, in group: ByteBuffer) -> StreamValue.Consumer? {
         self.members.value(of: StreamKey.prefix(.consumer, of: group).followed(by: name), at: 0).map { .init(name, $0) }
     }
@@ -56,7 +54,7 @@ extension StreamState {
         self.members.put(StreamKey.prefix(.consumer, of: group).followed(by: consumer.name), consumer.encoded)
     }
 
-    /// Removes a consumer with its pending entries, and says how many those were.
+    /// Removes a consumer and its pending entries. Returns the number of these entries.
     package mutating func remove(consumer name: ByteBuffer, from group: ByteBuffer) -> Int {
         let consumerEntries = Array(self.pending(in: group).filter { $0.consumer == name })
         self.members.remove(StreamKey.prefix(.consumer, of: group).followed(by: name), at: 0)
@@ -65,14 +63,14 @@ extension StreamState {
 
     // MARK: - Pending entries
 
-    /// In the order of their IDs.
+    /// Returns the pending entries of a group from `first` on, sorted by ID.
     package func pending(in group: ByteBuffer, from first: EntryID = .zero) -> LazyMapSequence<
         Range<Int>, StreamValue.Pending
     > {
         self.all(StreamKey.prefix(.pending, of: group), from: first.key) { StreamValue.Pending($0, $1) }
     }
 
-    /// Nil where that entry is not pending.
+    /// Returns the pending entry with this ID, or nil if the entry is not pending.
     package func pending(_ id: EntryID, in group: ByteBuffer) -> StreamValue.Pending? {
         self.members.value(of: StreamKey.prefix(.pending, of: group).followed(by: id.key), at: 0).map {
             .init(id.key, $0)
@@ -84,7 +82,7 @@ extension StreamState {
         self.members.put(StreamKey.prefix(.pending, of: group).followed(by: pending.id.key), pending.encoded)
     }
 
-    /// False where the entry was not pending.
+    /// Removes a pending entry. Returns false if the entry was not pending.
     @discardableResult
     package mutating func acknowledge(_ id: EntryID, in group: ByteBuffer) -> Bool {
         self.members.remove(StreamKey.prefix(.pending, of: group).followed(by: id.key), at: 0)
@@ -92,18 +90,18 @@ extension StreamState {
 
     // MARK: - Delivering
 
-    /// The entries that have arrived behind the group's cursor, and are still to be delivered.
+    /// Returns the undelivered entries that arrived after the group's cursor had already passed their IDs.
     func late(in group: ByteBuffer) -> some Swift.Collection<EntryID> {
         self.all(StreamKey.prefix(.late, of: group)) { key, _ in EntryID(key: key) }.filter(self.contains)
     }
 
-    /// The next entries that no consumer of the group has got: late ones first.
+    /// Returns the next entries that have not been delivered to the group, beginning with the late ones.
     package func undelivered(to group: GroupCursor, most: Int) -> [EntryID] {
         let late = Array(self.late(in: group.name).prefix(most))
         return late + (self.place(after: group.lastID)..<self.count).prefix(most - late.count).map(self.id(at:))
     }
 
-    /// Notes that the first of those were delivered.
+    /// Records the delivery of `ids`, which must be a prefix of the result of `undelivered`.
     package mutating func advance(_ group: GroupCursor, over ids: [EntryID]) {
         guard let last = ids.last else { return }
         var group = group
@@ -117,19 +115,20 @@ extension StreamState {
         self.put(group)
     }
 
-    /// How many entries the group has still to get. Nil where Redis cannot tell, which is what clients expect.
+    /// The number of entries still to be delivered to the group. For compatibility, it is nil whenever Redis cannot
+    /// compute it.
     package func lag(of group: GroupCursor) -> Int? {
         let isKnown = group.entriesRead != nil && !self.hasGap(from: group.lastID)
         guard isKnown || self.entriesAdded(through: group.lastID) != nil else { return nil }
         return self.count - self.place(after: group.lastID) + self.late(in: group.name).count
     }
 
-    /// Whether `XDEL` has removed an entry at or behind that ID, and behind the first one.
+    /// Whether `XDEL` has removed an entry whose ID is at least `id` and at least the ID of the first entry.
     private func hasGap(from id: EntryID) -> Bool {
         self.count > 0 && self.header.maxDeletedID >= max(id, self.id(at: 0))
     }
 
-    /// How many entries were ever added up to that ID, where the ends of the stream tell that.
+    /// The number of entries ever added up to `id`, or nil if it cannot be derived from the ends of the stream.
     private func entriesAdded(through id: EntryID) -> UInt64? {
         let all = self.header.entriesAdded
         if all == 0 || id == self.header.lastID || id < self.header.lastID && self.count == 0 { return all }

@@ -1,12 +1,12 @@
 import GyreCausality
 import NIOCore
 
-/// What concurrent writes make of a stream. An entry of one side may have a lower ID than the other side's group has reached; the cursor alone
-/// would skip it (docs/internals/collections.md#streams).
+/// Reconciles concurrent writes to a stream. One side may add an entry whose ID is below the position that a group has
+/// reached on the other side. The cursor alone would skip that entry (docs/internals/collections.md#streams).
 extension StreamState {
     private typealias Written = (id: EntryID, dot: Dot?)
 
-    /// One of the concurrent headers, which stands for all that its writer had in the stream.
+    /// One of the concurrent headers. It represents all the writes to the stream that its writer had seen.
     private struct Side {
         let header: StreamHeader
         let dot: Dot?
@@ -14,14 +14,14 @@ extension StreamState {
         func hasSeen(_ dot: Dot?) -> Bool { dot == self.dot || dot.map(self.header.seen.covers) ?? false }
     }
 
-    /// The same as the next write finds it.
+    /// A reconciled copy, which shows the stream as the next write will see it.
     package var reconciled: StreamState {
         var stream = self
         stream.reconcile()
         return stream
     }
 
-    /// Gives each group one cursor, and notes the entries before it that the group has not had.
+    /// Merges the cursors of each group into one, and marks the undelivered entries before that cursor as late.
     mutating func reconcile() {
         guard !self.isReconciled else { return }
         self.isReconciled = true
@@ -45,7 +45,7 @@ extension StreamState {
         }
         cursors.removeAll { $0.cursor.epoch < group.epoch }
         let start = cursors.map(\.cursor.start).min() ?? group.start
-        // The furthest cursor has passed what all sides have seen, unless it began behind another.
+        // The furthest cursor has passed the entries that all sides have seen, unless it started after another cursor.
         let doubtful = group.start == start ? news : entries
         group.start = start
         self.members.settle()

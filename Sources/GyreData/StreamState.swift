@@ -2,19 +2,20 @@ import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// The collection of a stream as entries, groups, consumers and pending entries
-/// (docs/internals/collections.md#streams). Pure value.
+/// A view of a stream's collection as entries, groups, consumers and pending entries
+/// (docs/internals/collections.md#streams).
 package struct StreamState: Sendable {
-    /// The size up to which consumer groups may fill it.
+    /// The size up to which consumer groups may grow the stream.
     package internal(set) var bytesMax = CollectionLimits.ordinary.streamBytesMax
     var members: Collection
-    /// How many entries it has.
+    /// The number of entries.
     package private(set) var count: Int
-    /// Of concurrent headers the highest of each figure.
+    /// The header. If there are concurrent headers, each field has the maximum of their values.
     package var header = StreamHeader() { didSet { self.needsHeader = true } }
     /// Whether one writer has seen all entries and cursors.
     var isReconciled: Bool
-    /// Each change of an entry or a cursor writes the header, so that concurrent changes leave several.
+    /// Whether the header must be written. Every change to an entry or a cursor writes it, so that concurrent changes
+    /// leave several headers.
     var needsHeader = false
     /// Whether a blocked reader may now get another reply.
     var concernsReaders = false
@@ -29,19 +30,20 @@ package struct StreamState: Sendable {
             (headers.map(\.lastID) + [count > 0 ? EntryID(key: members[count - 1].key) : .zero]).max() ?? .zero
         header.maxDeletedID = headers.map(\.maxDeletedID).max() ?? .zero
         header.entriesAdded = max(headers.map(\.entriesAdded).max() ?? 0, UInt64(count))
-        // A node adds entries without a header until its own disk has the format.
+        // A node adds entries without a header until its disk has the format that supports headers.
         self.isReconciled = headers.isEmpty || headers.count == 1 && headers[0].count == count
         (self.members, self.count) = (members, count)
         self.header = header
         self.needsHeader = false
     }
 
-    /// Changes the members for a write that has seen `context`. Without `mayAddHeader`, a stream of the format before groups keeps that format.
+    /// Changes the members for a write whose causal context is `context`. If `mayAddHeader` is false, a stream in the
+    /// old format without groups stays in that format.
     static func change<Result>(
         _ members: inout Collection, after context: VersionVector, mayAddHeader: Bool = true,
         _ body: (inout StreamState) -> Result
     ) -> Result {
-        // No other copy, or each change would make one.
+        // The members are taken out, because a second reference would make each change copy them.
         var taken = Collection(.stream)
         swap(&taken, &members)
         var stream = StreamState(consume taken)
@@ -55,26 +57,25 @@ package struct StreamState: Sendable {
         return result
     }
 
-    /// About how many bytes it is stored in.
+    /// The approximate stored size.
     package var bytes: Int { self.members.bytes }
 
     // MARK: - Entries
 
-    /// The entry at a place below `count`.
+    /// The entry at an index, which must be below `count`.
     package subscript(place: Int) -> StreamValue.Entry {
         let (key, value) = self.members[place]
         return StreamValue.Entry(id: EntryID(key: key), fields: entryFields(value))
     }
 
-    /// The ID alone.
+    /// Returns the ID of the entry at an index, without decoding its fields.
     package func id(at place: Int) -> EntryID { EntryID(key: self.members[place].key) }
     /// How many entries have a lower ID.
     package func place(of id: EntryID) -> Int { self.members.place(of: id.key) }
     /// How many entries have that ID or a lower one.
     package func place(after id: EntryID) -> Int { id.next.map(self.place(of:)) ?? self.count }
-    /// Whether it has that entry.
     package func contains(_ id: EntryID) -> Bool { self.members.value(of: id.key, at: 0) != nil }
-    /// Nil where there is no such entry.
+    /// Returns the field names and values of an entry, or nil if the entry does not exist.
     package func fields(of id: EntryID) -> [ByteBuffer]? { self.members.value(of: id.key, at: 0).map(entryFields) }
 
     /// Adds an entry.
@@ -87,7 +88,7 @@ package struct StreamState: Sendable {
         self.concernsReaders = true
     }
 
-    /// `XDEL`; false where there is no such entry.
+    /// Deletes an entry, as `XDEL` does. Returns false if the entry does not exist.
     package mutating func delete(_ id: EntryID) -> Bool {
         guard self.members.remove(id.key, at: 0) else { return false }
         self.count -= 1
@@ -104,12 +105,12 @@ package struct StreamState: Sendable {
 
     // MARK: - Other members
 
-    /// The places of the members under a prefix of `StreamKey`, from the one that goes on with `first`.
+    /// Returns the indices of the members with a `StreamKey` prefix, starting at the key `prefix` + `first`.
     func places(_ prefix: ByteBuffer, from first: ByteBuffer = ByteBuffer()) -> Range<Int> {
         self.members.place(of: prefix.followed(by: first))..<self.members.place(of: StreamKey.end(of: prefix))
     }
 
-    /// Those members, each read from the rest of its key and its value when it is looked at.
+    /// Lazily decodes the members in `places`. `read` receives each key without the prefix, and its value.
     func all<Item>(
         _ prefix: ByteBuffer, from first: ByteBuffer = ByteBuffer(), _ read: @escaping (ByteBuffer, ByteBuffer) -> Item
     ) -> LazyMapSequence<Range<Int>, Item> {
@@ -130,12 +131,13 @@ package struct StreamState: Sendable {
 }
 
 extension Collection {
-    /// How many members clients see. Of a stream these are the entries, which come first.
+    /// The number of members that clients see. For a stream, these are the entries, which sort first.
     package func shownCount(at now: UInt64) -> Int {
         self.kind == .stream ? self.place(of: StreamKey.header) : self.isLong ? self.length : self.count(at: now)
     }
 
-    /// A copy for another key or a restore. That forgets who wrote what, so the late entries of a stream are noted first.
+    /// A copy for another key or a restore. The copy loses the dots of the members, so a stream is reconciled first to
+    /// record its late entries.
     package var copied: Collection {
         guard self.kind == .stream else { return self.anew }
         var members = self
@@ -145,7 +147,7 @@ extension Collection {
 }
 
 extension KeyState {
-    /// Its stream, which is empty where there is nothing.
+    /// Returns the stream, which is empty if the key does not exist.
     package mutating func stream() throws(KeyError) -> StreamState {
         var stream = StreamState(try self.collection(.stream))
         stream.bytesMax = self.limits.streamBytesMax

@@ -1,27 +1,25 @@
 package import GyreCausality
 package import NIOCore
 
-/// A whole stream with its consumer groups, as it is imported and exported. Times are milliseconds since 1970. Pure value.
+/// A whole stream with its consumer groups, as it is imported and exported. Times are milliseconds since 1970.
 package struct StreamValue: Equatable, Sendable {
     /// One entry.
     package struct Entry: Equatable, Sendable {
         package var id: EntryID
-        /// Names and values, in turn.
+        /// Field names and values, alternating.
         package var fields: [ByteBuffer]
 
-        /// Joins the parts.
         package init(id: EntryID, fields: [ByteBuffer]) { (self.id, self.fields) = (id, fields) }
     }
 
     /// One reader of a group.
     package struct Consumer: Equatable, Sendable {
         package var name: ByteBuffer
-        /// When it last asked for entries.
+        /// When the consumer last requested entries.
         package var seenAt: UInt64
-        /// When it last got one; nil for never.
+        /// When the consumer last received an entry, or nil if it never has.
         package var activeAt: UInt64?
 
-        /// Joins the parts.
         package init(name: ByteBuffer, seenAt: UInt64, activeAt: UInt64?) {
             (self.name, self.seenAt, self.activeAt) = (name, seenAt, activeAt)
         }
@@ -34,7 +32,6 @@ package struct StreamValue: Equatable, Sendable {
         package var deliveredAt: UInt64
         package var deliveries: UInt64
 
-        /// Joins the parts.
         package init(id: EntryID, consumer: ByteBuffer, deliveredAt: UInt64, deliveries: UInt64) {
             (self.id, self.consumer, self.deliveredAt, self.deliveries) = (id, consumer, deliveredAt, deliveries)
         }
@@ -45,14 +42,13 @@ package struct StreamValue: Equatable, Sendable {
         package var name: ByteBuffer
         /// The last entry that was delivered.
         package var lastID: EntryID
-        /// Nil where that is not known.
+        /// The number of entries that the group has read, or nil if that is unknown.
         package var entriesRead: UInt64?
-        /// In the order of their names.
+        /// Sorted by name.
         package var consumers: [Consumer]
-        /// In the order of their IDs.
+        /// Sorted by ID.
         package var pending: [Pending]
 
-        /// Joins the parts.
         package init(
             name: ByteBuffer, lastID: EntryID, entriesRead: UInt64? = nil, consumers: [Consumer] = [],
             pending: [Pending] = []
@@ -62,7 +58,7 @@ package struct StreamValue: Equatable, Sendable {
         }
     }
 
-    /// In the order of their IDs.
+    /// Sorted by ID.
     package var entries: [Entry] = []
     /// The highest ID that was ever added.
     package var lastID = EntryID.zero
@@ -70,13 +66,14 @@ package struct StreamValue: Equatable, Sendable {
     package var maxDeletedID = EntryID.zero
     /// How many entries were ever added.
     package var entriesAdded: UInt64 = 0
-    /// In the order of their names.
+    /// Sorted by name.
     package var groups: [Group] = []
 
     /// An empty stream.
     package init() {}
 
-    /// Reads a collection of the kind `stream`. A group with late entries is set back before the first of them, since other stores would skip them.
+    /// Reads a collection of the kind `stream`. The cursor of a group with late entries is moved back before the first
+    /// of them, because other stores would skip them.
     package init(_ members: Collection) {
         let stream = StreamState(members).reconciled
         self.entries = (0..<stream.count).map { stream[$0] }

@@ -3,29 +3,30 @@ package import GyreCausality
 import GyreMessages
 package import NIOCore
 
-/// The segments of long lists that a transaction has at hand. Pure value.
+/// The segments of long lists that a transaction has read.
 struct SegmentsRead: Sendable {
-    /// How far a search has come that waits for segments.
+    /// The progress of a search that is waiting for segments.
     struct Search {
         var step = 0
         var passed = 0
         var found: [Int] = []
     }
 
-    /// Beyond so many, those go that the command under way does not need.
+    /// Above this count, the segments that the current command does not need are dropped.
     fileprivate static let keptMost = 4
-    /// What one command may read at once.
+    /// The maximum size of the segments that one command may read at once.
     fileprivate static let bytesMax = 128 << 20
 
     var values: [SegmentID: ByteBuffer] = [:]
-    /// Why others cannot be read.
+    /// Set if a read of further segments has failed.
     var failure: Failure?
     var search: Search?
 }
 
-/// Reading elements of lists. Where a segment is needed, these name it as `missing` and throw; so a handler calls them before it changes anything.
+/// Reads elements of lists. If a segment has not been read yet, these methods add it to `missing` and throw. A handler
+/// must therefore call them before it changes anything.
 extension Transaction {
-    /// The elements at these places.
+    /// Returns the elements at these indices.
     package mutating func elements(_ places: Range<Int>, of list: Collection) throws -> [ByteBuffer] {
         guard list.isLong else { return places.map { list[$0].value } }
         let parts = list.parts([places]).map(\.part)
@@ -33,7 +34,8 @@ extension Transaction {
         return try parts.flatMap(self.elements)
     }
 
-    /// The places of the first `count` elements that are `value`, among `looks` from an end.
+    /// Returns the indices of the first `count` elements that equal `value`. At most `looks` elements are compared,
+    /// starting at the front or the back.
     package mutating func places(
         of value: ByteBuffer, in list: Collection, fromBack: Bool = false, count: UInt64, looks: Int = .max
     ) throws -> [Int] {
@@ -50,7 +52,7 @@ extension Transaction {
             case .element(let element): look(at: element)
             case .segment(let segment):
                 if self.segments.values[segment.id] == nil {
-                    // Most searches end near their start.
+                    // Most searches end early, so read only a few segments at first.
                     let end = min(members, search.step + min(8, 1 + search.step))
                     defer { if !self.missing.isEmpty { self.segments.search = search } }
                     try self.need((search.step..<end).map(part))

@@ -3,7 +3,7 @@ package import GyreCausality
 import GyreMessages
 package import NIOCore
 
-/// What happened to a key, as a keyspace notification tells it. Pure value.
+/// A change to a key, as reported by a keyspace notification.
 package struct KeyEvent: Sendable {
     /// The classes of events that clients can ask for, each under its letter in `notify-keyspace-events`.
     package enum Class: Character, CaseIterable, Sendable {
@@ -21,68 +21,70 @@ package struct KeyEvent: Sendable {
 
     package let name: ObjectName
     package let `class`: Class
-    /// Such as `lpush`.
+    /// The name of the event, such as `lpush`.
     package let event: String
 
-    /// Joins the parts.
     package init(_ name: ObjectName, _ class: Class, _ event: String) {
         (self.name, self.class, self.event) = (name, `class`, event)
     }
 }
 
-/// What commands work on between the reads and the commit: their keys, the time, randomness, and what is published afterwards. Pure value.
+/// The state on which commands operate between the reads and the commit: the keys, the time, a random number generator,
+/// and the messages to publish afterward.
 package struct Transaction: Sendable {
-    /// Up to so many keys are found without a dictionary.
+    /// Up to this many keys are searched linearly instead of through a dictionary.
     private static let fewKeys = 8
     private static let onlyKey = [0]
 
-    /// The cluster's time as the keys were read.
+    /// The cluster time at which the keys were read.
     package let time: WallTime
     /// The newest format that commands may write.
     package var format = FormatVersion.newest
-    /// The node that runs it.
+    /// The node that runs the transaction.
     package var node = NodeID(rawValue: 0)
-    /// The only source of chance for commands.
+    /// The only source of randomness for commands.
     package var random: SeededRandom
     /// Messages that are published after the commit.
     package var messages: [(message: ByteBuffer, channel: ByteBuffer)] = []
-    /// Notifications that are sent after the commit; nil while nobody wants any.
+    /// The notifications to send after the commit, or nil if notifications are not wanted.
     package private(set) var events: [KeyEvent]?
-    /// Hashes with the time at which a field of theirs expires.
+    /// Hashes, each with the time at which one of its fields expires.
     package var fieldExpiries: [(name: ObjectName, expiry: UInt64)] = []
-    /// The keys that the last command needs besides its own. It has done nothing then, and runs again when they are read.
+    /// The additional keys that the last command needs. If there are any, the command has had no effect and runs again
+    /// after they have been read.
     package var missing: [ObjectName] = []
     /// Whether a script is calling the commands.
     package var isInScript = false
-    /// Whether a list may pass the limit of a collection, since the commit can seal it.
+    /// Whether a list may exceed the size limit of a collection, because the commit can seal it.
     package internal(set) var maySeal = false
     /// When lists are sealed, and by which region.
     package internal(set) var sealingRule = SealingRule()
     package internal(set) var sealingTable: SealingTable?
     var segments = SegmentsRead()
-    /// How many commands have run that a full disk refuses.
+    /// The number of commands so far that a full disk would refuse.
     private(set) var additions = 0
-    /// Whether work should keep a copy of it, by which it can undo a command. The copy slows down changes of collections.
+    /// Whether work should keep a copy of the transaction in order to undo a command. The copy slows down changes to
+    /// collections.
     package internal(set) var allowsUndo = false
-    /// Whether it may combine the work of several clients.
+    /// Whether the transaction may combine the work of several clients.
     package internal(set) var isShared = false
     /// All keys that were read.
     package private(set) var keys: [KeyState] = []
-    /// By how much commands have made them grow: in the bytes that they are stored in, and in memory.
+    /// How much the commands have grown the keys, in stored bytes and in memory.
     package private(set) var growth = (bytes: 0, footprint: 0)
 
     private var places: [ObjectName: Int] = [:]
-    /// The places of the keys of the command that runs.
+    /// The indices in `keys` of the current command's keys.
     private var bound: [Int] = []
     private var boundAt = 0
     private var accesses = 0
 
-    /// One without keys.
+    /// Creates a transaction without keys.
     package init(at time: WallTime, seed: UInt64 = 0, wantsEvents: Bool = false) {
         (self.time, self.random, self.events) = (time, SeededRandom(seed: seed), wantsEvents ? [] : nil)
     }
 
-    /// Takes in a key that was read, or a segment that a command has asked for.
+    /// Adds a key that was read, or a segment that a command has requested.
     package mutating func add(_ key: consuming KeyState) {
         if key.isSegment, let id = SegmentID(key: key.name.key) {
             self.segments.values[id] = (try? key.collection(.hash))?.segmentBytes ?? ByteBuffer()
@@ -95,15 +97,15 @@ package struct Transaction: Sendable {
         for place in self.places.count..<self.keys.count { self.places[self.keys[place].name] = place }
     }
 
-    /// A key that was read without a lock was found unchanged under this one.
+    /// Records the lock of a key that was read without a lock and then found unchanged under `lock`.
     mutating func noteLock(_ lock: RequestID, of name: ObjectName) {
         if let place = self.place(of: name) { self.keys[place].lock = lock }
     }
 
-    /// Whether that key was read.
+    /// Whether the key has been read.
     package func contains(_ name: ObjectName) -> Bool { self.place(of: name) != nil }
 
-    /// Any key that was read.
+    /// Returns a key that has been read, even if it does not belong to the current command.
     package func key(named name: ObjectName) -> KeyState? { self.place(of: name).map { self.keys[$0] } }
 
     private func place(of name: ObjectName) -> Int? {
@@ -112,7 +114,7 @@ package struct Transaction: Sendable {
 
     // MARK: - The keys of one command
 
-    /// Makes `names`, which were all read, the keys that the next command sees.
+    /// Sets the keys of the next command. All of them must have been read.
     package mutating func bind(_ names: [ObjectName]) {
         self.boundAt = self.accesses
         guard names.count != 1 || self.keys.count != 1 else {
@@ -123,7 +125,7 @@ package struct Transaction: Sendable {
         precondition(self.bound.count == names.count, "a command names a key that was not read")
     }
 
-    /// How many keys the command names; one that it names twice counts twice.
+    /// The number of the command's keys, including duplicates.
     package var count: Int { self.bound.count }
 
     /// The keys of the command, in the order of its arguments.
@@ -143,7 +145,7 @@ package struct Transaction: Sendable {
         }
     }
 
-    /// Its first key.
+    /// The first key of the command.
     package var key: KeyState {
         _read { yield self[0] }
         _modify { yield &self[0] }
@@ -152,7 +154,7 @@ package struct Transaction: Sendable {
     /// Whether the command has changed one of its keys.
     package var isChangedByCommand: Bool { self.bound.contains { self.keys[$0].changedAt > self.boundAt } }
 
-    /// Those of its keys that the command has changed.
+    /// The keys that the current command has changed.
     package var namesChangedByCommand: [ObjectName] {
         self.bound.filter { self.keys[$0].changedAt > self.boundAt }.map { self.keys[$0].name }
     }
@@ -160,8 +162,8 @@ package struct Transaction: Sendable {
     /// The keys that have to be written.
     package var namesToWrite: [ObjectName] { self.keys.filter(\.needsWrite).map(\.name) }
 
-    /// Notes what the command has made of a key, if it has changed it. A key that does not exist any more is reported as `del` instead, or with
-    /// `isRemoval` afterwards.
+    /// Records a keyspace event if the command has changed the key. If the key no longer exists, `del` is recorded
+    /// instead of the event, or after the event if `isRemoval` is set.
     package mutating func notify(_ class: KeyEvent.Class, _ event: String, key: Int = 0, isRemoval: Bool = false) {
         guard self.events != nil, self[key].changedAt > self.boundAt else { return }
         let (name, exists) = (self[key].name, self[key].exists)
@@ -171,10 +173,10 @@ package struct Transaction: Sendable {
 
     // MARK: - The commit
 
-    /// Whether its keys have grown by more than one transaction writes. No further command should run then.
+    /// Whether the keys have grown by more than one transaction may write. If so, no further command should run.
     package var isTooLarge: Bool { self.growth.bytes > TransactionLimits.bytesMax }
 
-    /// Estimates the memory that its writes take. A value that is written whole need not have grown.
+    /// Estimates the memory that the writes need. This includes values that are rewritten in full without having grown.
     mutating func measureWrites() -> Int {
         var rewritten = 0
         for place in self.keys.indices { rewritten += self.keys[place].measureRewrite() }
@@ -184,7 +186,7 @@ package struct Transaction: Sendable {
     /// Notes a command that may add data. A full disk refuses the transaction then.
     package mutating func noteAddition() { self.additions += 1 }
 
-    /// Lets its writes use the reserve of a full disk, unless a command may have added data.
+    /// Lets the writes use the reserve of a full disk, unless a command may have added data.
     mutating func allowReserve() {
         for place in self.keys.indices { self.keys[place].mayUseReserve = self.additions == 0 }
     }
@@ -192,10 +194,11 @@ package struct Transaction: Sendable {
     /// Whether anything has to be written.
     package var hasWrites: Bool { self.keys.indices.contains { self.keys[$0].needsWrite } }
 
-    /// The places of the keys that have to be written: those of a stage together, and a stage when the one before is stored.
+    /// The indices of the keys to write, grouped into stages. The keys of a stage are written concurrently, after the
+    /// previous stage has been stored.
     ///
-    /// A crash may leave the first stages only. So a job's data is there before its place in a queue, and what moves is in two keys for a
-    /// moment, never in none.
+    /// A crash may leave only the first stages written. The order ensures that a job's data exists before its entry in
+    /// a queue. A moved element may briefly be in both keys, but is never lost.
     var stages: [[Int]] {
         var (plain, deleted, queues, sources, shrunk): ([Int], [Int], [Int], [Int], [Int]) = ([], [], [], [], [])
         for (place, key) in self.keys.enumerated() where key.needsWrite {
@@ -212,7 +215,7 @@ package struct Transaction: Sendable {
             }
         }
         queues.sort { self.keys[$0].gainedAt < self.keys[$1].gainedAt }
-        // In a chain of moves the last source is the target of the one before.
+        // In a chain of moves, each source is the target of the previous move, so the last source is written first.
         sources.sort { self.keys[$0].handedOverAt > self.keys[$1].handedOverAt }
         let lastPush = (queues + sources).map { self.keys[$0].gainedAt }.max() ?? 0
         let (early, late) = (

@@ -3,9 +3,9 @@ package import GyreCausality
 package import GyreMessages
 package import NIOCore
 
-/// What is needed to show one page of a key's value. Pure value.
+/// The data needed to show one page of a key's value.
 package struct ValuePage: Sendable {
-    /// What the node has returned. Of a journal this may be only the tail.
+    /// The siblings that the node has returned. For a journal, this may be only the tail.
     package let siblings: Siblings
     /// The members, if the key has a single version and that is a collection. They are shared with the node's cache.
     package let collection: Collection?
@@ -32,7 +32,7 @@ extension Executor {
 
 /// One call of `Executor.readPage`.
 private final class PageRead: RequestSender {
-    /// A page of a long list ends once it has read so many bytes of segments, because an element can have 16 MiB.
+    /// A page of a long list ends after this many bytes of segments, because one element can have 16 MiB.
     private static let segmentBytesMax = 4 << 20
     /// The list is read without a lock, so a segment may be consumed and deleted after the head was read.
     private static let attemptsMax = 3

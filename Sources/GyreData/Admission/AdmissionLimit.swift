@@ -5,18 +5,20 @@ import GyreBase
 /// The size is adjusted in rounds. It shrinks if the mean latency exceeds the baseline by more than `queueingMax`,
 /// and otherwise grows if the window was full. A median would miss the transactions that wait for each other's locks.
 struct AdmissionLimit {
-    /// Sizes are sums of weights. The smallest is 32 transactions of two keys, which still share their syncs.
+    /// A size is a sum of weights. The minimum admits 32 transactions of two keys, which can still share an fsync.
     static let sizes = 128...16_384
     static let initialSize = 256
-    /// A transaction has at least two round trips, so each stays well below the time after which messages are repeated.
+    /// The tolerated queueing delay. A transaction has at least two round trips, so each of them stays well below the
+    /// retransmission timeout.
     private static let queueingMax = TimeSpan.milliseconds(150)
     private static let samplesMin = 16
     private static let quickLatency = TimeSpan.milliseconds(50)
 
     private(set) var size = Self.initialSize
-    /// The mean latency of the last round. It is zero if most transactions were quick, and only some keys were blocked.
+    /// The mean latency of the last round, or zero if most transactions were quick and only some keys were blocked.
     private(set) var commonLatency = TimeSpan.zero
-    /// The latency at the smallest size, or the lowest since then. Slow disks and links are not a sign of overload.
+    /// The latency measured at the minimum size, or the lowest latency since then. The baseline keeps slow disks and
+    /// links from being mistaken for overload.
     private var baseline = TimeSpan.zero
     private var round = Round(beganAt: .start)
 

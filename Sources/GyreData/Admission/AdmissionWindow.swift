@@ -6,7 +6,7 @@ import NIOCore
 /// Without a limit they would wait in the nodes' message queues, where timers take the delay for a failure and
 /// multiply the work.
 package final class AdmissionWindow {
-    /// The place of an admitted transaction.
+    /// An admitted transaction's slot in the window.
     package final class Ticket {
         fileprivate let weight: Int
         fileprivate let admittedAt: Instant
@@ -30,7 +30,7 @@ package final class AdmissionWindow {
             self.window?.admit(at: now)
         }
 
-        /// Ends the wait of a transaction for a key. It admits no others, because the transaction is about to run.
+        /// Ends a transaction's wait for a key. No other transaction is admitted, because this one is about to run.
         func end(at now: Instant) { self.window?.end(self, at: now) }
     }
 
@@ -39,15 +39,15 @@ package final class AdmissionWindow {
         let then: (Bool) -> Void
     }
 
-    /// The most transactions that wait for admission.
+    /// The maximum number of transactions that wait for admission.
     package static let waitingMax = 16_384
     /// How long a transaction waits for admission.
     package static let waitMax = TimeSpan.seconds(3)
-    /// A transaction that has run for so long no longer counts. It is probably waiting for a lock, a script process or
-    /// a failed node, and must not hold up other keys.
+    /// A transaction that has run for this long no longer counts against the window. It is probably waiting for a lock,
+    /// a script process or a failed node, and must not delay other keys.
     private static let stalledAfter = TimeSpan.milliseconds(500)
     private static let idleAfter = TimeSpan.seconds(1)
-    /// No single transaction fills the window.
+    /// Caps the weight of a transaction, so that a single one cannot fill the window.
     private static let weightMax = AdmissionLimit.sizes.lowerBound / 4
 
     private var limit = AdmissionLimit()
@@ -86,7 +86,8 @@ package final class AdmissionWindow {
 
     /// Stops counting stalled transactions, and refuses those that have waited too long.
     package func onTick(at now: Instant) {
-        // If most transactions are slow, those without locks are waiting for each other. More would prolong that.
+        // If most transactions are slow, those without locks are waiting for each other. Admitting more would prolong
+        // the wait.
         let lockTimeout = max(Self.stalledAfter, self.limit.commonLatency * 8)
         for ticket in self.tickets {
             let timeout = ticket.hasLocks ? Self.stalledAfter : lockTimeout
@@ -111,7 +112,8 @@ package final class AdmissionWindow {
     }
 
     private func admit(at now: Instant) {
-        // A transaction can end within its own start. The loop below then continues, so that the stack does not grow.
+        // A transaction can end synchronously while it is being admitted. The outer loop then continues, which avoids
+        // recursion.
         guard !self.isAdmitting else { return }
         self.isAdmitting = true
         defer { self.isAdmitting = false }
