@@ -1,6 +1,6 @@
 import GyreBase
 
-/// The peers to which this node has a link, by whether they read `FormatVersion.directMessages`.
+/// The peers to which this node has a link, grouped by whether they support `FormatVersion.directMessages`.
 struct PeerLinks {
     /// Up to this many members, offers and the reports about blocked clients go to every node.
     static let smallClusterMax = 9

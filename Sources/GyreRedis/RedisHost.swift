@@ -3,25 +3,25 @@ package import GyreData
 package import GyreMessages
 package import NIOCore
 
-/// The process around a node, as the Redis layer sees it: the server, or the simulator.
+/// The Redis layer's interface to the process that runs a node, which is either the server or the simulator.
 package protocol RedisHost: Store {
-    /// To how many other nodes it has a link.
+    /// The number of other nodes to which this node has a link.
     var peerCount: Int { get }
-    /// Whether it is about to stop or to leave.
+    /// Whether the node is about to stop or to leave the cluster.
     var isStopping: Bool { get }
-    /// Whether it knows of a change of the ring that is not over.
+    /// Whether the node knows of a ring change in progress.
     var isRingChanging: Bool { get }
-    /// Whether it takes reads and writes.
+    /// Whether the node accepts reads and writes.
     var servesClients: Bool { get }
-    /// Whether it is degraded, so that its clients should use other nodes.
+    /// Whether the node is degraded, so that its clients should use other nodes.
     var shedsClients: Bool { get }
-    /// Whether it has heard too few nodes for a read for some seconds.
+    /// Whether, for several seconds, the node has heard from too few nodes for a read quorum.
     var isIsolated: Bool { get }
-    /// Whether it neither joins nor leaves.
+    /// Whether the node is neither joining nor leaving.
     var isNormalMember: Bool { get }
-    /// How many nodes it takes to read a key of database 0.
+    /// The number of nodes needed to read a key of database 0.
     var nodesNeeded: Int { get }
-    /// Whether it has a link to that node, which reads that format.
+    /// Whether there is a link to `node`, and that node supports `format`.
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool
     /// False for a node that was removed.
     func isMember(_ node: NodeID) -> Bool
@@ -35,70 +35,73 @@ package protocol RedisHost: Store {
     func reachableOwners(of name: ObjectName) -> [NodeID]
     /// Changes whenever `reachableOwners(of:)` may have changed for some key.
     var routingStamp: UInt64 { get }
-    /// Nil unless that bucket has its home in another region.
+    /// Returns the failure for writes to a bucket whose home is another region, and otherwise nil.
     func refusal(ofWritesTo bucket: ByteBuffer) -> Failure?
 
-    /// Calls `body` later, unless what is returned is called before.
+    /// Calls `body` after `span`. The returned closure cancels the call.
     @discardableResult
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void
-    /// Hands a message to one other node or to all, if they read that format. It may be lost.
+    /// Sends a message to `node`, or to all peers if it is nil. Peers that do not support `format` are skipped. The
+    /// message may be lost.
     func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion)
-    /// The same for one node of each other region.
+    /// Sends a message to one node of each other region. The message may be lost.
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer)
-    /// Has the node report all changes and expiries for so long.
+    /// Makes the node report all changes and expiries for the duration of `span`.
     func reportChanges(for span: TimeSpan)
-    /// Has the node report every change that its disk stores, and expiries, or ends that.
+    /// Turns on or off the reports of expiries and of every change that the node's disk stores.
     func reportStoredChanges(_ isOn: Bool)
-    /// Whether every member reads that format, including those that are down.
+    /// Whether every member supports `format`, including members that are down.
     func allMembersRead(_ format: FormatVersion) -> Bool
 
     /// The SHA-1 of a script, in hexadecimal.
     func hash(ofScript body: ByteBuffer) -> String
     /// False after `--scripts off`.
     var runsScripts: Bool { get }
-    /// `then` gets the error of a script that does not compile, and else nil; for a library `+` and its functions.
+    /// Compiles a script or library. `then` receives the error if that fails. On success, it receives nil for a script,
+    /// and `+` followed by the functions for a library.
     func compile(_ source: ScriptSource, for user: UserName?, then: @escaping (Reply?) -> Void)
     /// Runs the scripts of a paused execution, at least the first, and then calls `then`.
     func run(_ sequence: ScriptSequence, in execution: Execution, then: @escaping () -> Void)
     /// The scripts that are running now, the oldest first. Only the constants of their sessions may be read.
     var runningScripts: [(session: ScriptSession, elapsed: TimeSpan)] { get }
-    /// Stops the scripts that have been running for a while, of the users that `isMeant` chooses. False if there is none.
+    /// Stops the long-running scripts of the users that `isMeant` selects. Returns false if there are none.
     func killScripts(where isMeant: (UserName?) -> Bool) -> Bool
 
-    /// Lets go of a value for which there is no memory, rather than keep it for its client.
+    /// Returns the response, or a failure if there is no memory to buffer its value for the client.
     func bounded(_ response: ClientResponse) -> ClientResponse
-    /// A client waits for another number of values.
+    /// Records that the number of values that a client is waiting for has changed from `old` to `values`.
     func expect(values: Int, inPlaceOf old: Int)
-    /// Counts a command that is over; `response` is that of a plain `GET` or `SET`.
+    /// Counts a finished command. `response` is set for a plain `GET` or `SET`.
     func record(_ operation: OperationKind, _ response: ClientResponse?, isError: Bool, bytes: Int, took span: TimeSpan)
-    /// Tells the operator what no client is left to hear.
+    /// Logs a warning about a problem that cannot be reported to a client.
     func warn(_ message: String, reason: String)
 }
 
-/// What a request counts as in metrics.
+/// The kind of a request in metrics.
 package enum OperationKind: Int, CaseIterable, Sendable {
     case put, get, delete, other
 }
 
-/// The way to one client: a socket, or a simulated one.
+/// The connection to one client, over a real or a simulated socket.
 package protocol Connection: AnyObject {
     /// The client's address with its port.
     var remote: String { get }
-    /// Its IP address alone.
+    /// The client's IP address without the port.
     var remoteHost: String { get }
     /// Sends the next reply or message.
     func write(_ reply: Reply, _ version: ProtocolVersion)
-    /// Sends `-OVERLOADED` so many times.
+    /// Sends `-OVERLOADED` the given number of times.
     func writeOverloaded(times: Int)
-    /// Whether a subscriber may get a message behind `bufferedBytes` of others. If not, the connection is closed.
+    /// Whether a subscriber may receive a message while `bufferedBytes` are already queued. If not, the connection is
+    /// closed.
     func admits(_ message: Reply, behind bufferedBytes: Int) -> Bool
-    /// Something has changed that may let further commands be read, or the connection end.
+    /// Signals a change that may allow the connection to read further commands or to close.
     func wake()
-    /// Reads no more, and closes when all replies are sent.
+    /// Stops reading, and closes the connection when all replies have been sent.
     func endAfterReplies()
-    /// Does what needs more than the node. Nil where it sees to the reply by itself.
+    /// Runs a request that needs the server process. Returns nil if the connection sends the reply itself.
     func run(_ request: ServerRequest) throws -> Reply?
-    /// Has a flush in the audit log before it begins; `then` gets why that failed.
+    /// Records a flush in the audit log before it begins. `then` receives the error, or nil on success.
     func audit(flushOf buckets: [ByteBuffer], then: @escaping (String?) -> Void)
 }
 
@@ -110,25 +113,25 @@ package enum ServerRequest {
     case settings([ByteBuffer])
     /// `CONFIG RESETSTAT`.
     case resetStatistics
-    /// `ACL` with what follows it.
+    /// `ACL` with its arguments.
     case acl([ByteBuffer])
-    /// `CLIENT INFO`, `LIST` and `KILL`.
+    /// `CLIENT INFO`, `LIST`, `KILL` and `UNBLOCK`.
     case clients(Arguments)
-    /// A secret has to be checked.
+    /// Authenticates the client.
     case login(Login)
-    /// The client is nobody again.
+    /// Makes the client unauthenticated again.
     case logOut
 }
 
-/// A name and a secret, with what `HELLO` chooses beside them.
+/// A user name and a secret, together with the other options of `HELLO`.
 package struct Login {
-    /// Whom `AUTH` with a password alone means.
+    /// The user for an `AUTH` with only a password.
     package static let standardUser = ByteBuffer(string: "default")
 
     package let user: ByteBuffer
     package let secret: ByteBuffer
-    /// The version that is spoken afterwards; nil for `AUTH`.
+    /// The protocol version after the login, or nil for `AUTH`.
     package var version: ProtocolVersion?
-    /// The name of the connection afterwards.
+    /// The name of the connection after the login.
     package var name: ByteBuffer?
 }

@@ -4,19 +4,19 @@ package import GyreData
 package import GyreMessages
 package import NIOCore
 
-/// What the Redis clients of one node share. It owns no clock, socket or thread: all of that is its host's.
+/// The state that the Redis clients of one node share. Clocks, sockets and threads are provided by the `RedisHost`.
 package final class RedisService {
-    /// The channels on which nodes talk to each other. No client's message goes out on them.
+    /// The channels for messages between nodes. A client's message is never forwarded on them.
     enum NodeChannel: String, CaseIterable {
-        /// Who waits for a key, and that one was filled.
+        /// Announces blocked clients and filled keys.
         case filled = "\0filled"
         /// All scripts were flushed.
         case scripts = "\0scripts"
-        /// Somebody wants keyspace notifications.
+        /// A node has a subscriber for keyspace notifications.
         case notifications = "\0notices"
         /// How many subscribers a node has.
         case subscribers = "\0subscribers"
-        /// Whether a node takes clients, and where.
+        /// Whether a node accepts clients, and at which address.
         case offers = "\0offers"
         /// Blocked clients register at the owners of their keys, which wake them.
         case waiters = "\0waiters"
@@ -40,20 +40,20 @@ package final class RedisService {
         }
     }
 
-    /// The most bytes of keys that `KEYS` replies with, and of values that `MGET` does.
+    /// The maximum total size of the keys in a `KEYS` reply, or of the values in an `MGET` reply.
     static let replyBytesMax = 32 << 20
 
     unowned let host: any RedisHost
-    /// Runs all their transactions.
+    /// Runs the transactions of all clients.
     package let executor: Executor
-    /// Which keys clients ask for, those of other protocols too.
+    /// The sample of requested keys, which includes those of other protocols.
     package let traffic: KeyTraffic
-    /// Which commands they run.
+    /// The per-command statistics.
     package let statistics = CommandStatistics()
     let memory: any Memory
     /// The part of the memory that requests may take.
     let requests: Account
-    /// Names this process among the clients of all nodes.
+    /// Identifies this process among the clients of all nodes.
     let clientNumber: UInt64
     private let timeout: TimeSpan
     let watches = Watches()
@@ -77,11 +77,12 @@ package final class RedisService {
     private(set) lazy var changeReporter = ChangeReporter(self)
     /// The connected clients, by their IDs.
     var clients: [UInt64: ClientReference] = [:]
-    /// Scripts that run or wait for a thread, and flushes under way.
+    /// The number of scripts that are running or waiting for a thread, and the number of flushes in progress.
     var (scriptsRunning, flushes) = (0, 0)
-    /// Commands that are done though their clients are gone.
+    /// The number of unfinished commands that run even if their clients disconnect.
     var outliving = 0
-    /// Whether one reply is being collected beyond the memory, so that of many who collect more than all can have, somebody comes to the end.
+    /// Whether a reply is being collected beyond the memory limit. One reply at a time may do so, so that at least one
+    /// of several competing large replies can finish.
     var isExceedingMemory = false
     private var secondAt = Instant.start
 
@@ -101,11 +102,11 @@ package final class RedisService {
     package var blockedCount: Int { self.blocked.count }
     /// The connected client with this `CLIENT ID`.
     package func client(numbered number: UInt64) -> Client? { self.clients[number]?.client }
-    /// The lines of `INFO clients` about the keys that those clients wait for.
+    /// The lines of `INFO clients` about the keys that blocked clients wait for.
     package var blockedKeyStats: [String] { self.blocked.keyStats }
     /// What `CONFIG GET notify-keyspace-events` shows.
     package var notificationSetting: String { self.notifications.setting.text }
-    /// Whether anybody in the cluster is known to have subscribed to anything.
+    /// Whether any client in the cluster is known to have a subscription.
     package var hasSubscribers: Bool { !self.subscriptions.isEmpty }
     /// How many clients of the cluster get a message on this channel.
     package func subscribers(of channel: ByteBuffer) -> Int { self.subscriptions.receivers(of: channel) }
@@ -121,16 +122,17 @@ package final class RedisService {
 
     // MARK: - Inputs
 
-    /// From now on the node answers as a Sentinel, and tells the others where it takes clients.
+    /// Starts answering as a Sentinel, and telling other nodes where this node accepts clients.
     package func beginSentinel(_ settings: SentinelSettings) { self.sentinel.settings = settings }
 
-    /// The node stops or leaves; wanted before the connections of its clients are closed, so that they learn where to go.
+    /// Call this when the node stops or leaves, before client connections are closed, so that clients learn which node
+    /// to use.
     package func onStopping() { self.sentinel.review() }
 
     /// Withdraws or renews the node's Sentinel offer at once.
     package func onHealthChange() { self.sentinel.review() }
 
-    /// Wanted with every tick of the node.
+    /// Call this on every tick of the node.
     package func onTick() {
         self.executor.onTick()
         self.sentinel.onTick()
@@ -150,9 +152,10 @@ package final class RedisService {
         self.notifications.onSecond(at: now)
     }
 
-    /// The node has acknowledged a write, over whichever protocol.
+    /// Handles a write that the node has acknowledged over any protocol.
     package func onChange(_ change: Change) {
-        // The executor's writes are announced when their whole transaction is stored, and under the names of their commands.
+        // The executor's writes are announced in `onCommit`, after the whole transaction and with their commands' event
+        // names.
         guard !self.executor.owns(change.id) else { return }
         if case .members(let kind) = change.kind, kind.isQueue || kind == .stream {
             self.blocked.onFilled([change.name])
@@ -172,7 +175,7 @@ package final class RedisService {
         for name in names { self.changeReporter.report(.expired(name)) }
     }
 
-    /// A link to another node has opened, which may just have started.
+    /// Handles a new link to another node, which may have just started.
     package func onPeerUp(_ node: NodeID) {
         self.links.add(node, isCurrent: self.host.hasLink(to: node, format: .directMessages))
         self.notifications.onPeerUp(node)
@@ -191,7 +194,7 @@ package final class RedisService {
         self.sentinel.onPeerDown(node)
     }
 
-    /// Another node has handed on a message.
+    /// Handles a message from another node.
     package func receive(_ message: ByteBuffer, on channel: ByteBuffer, from node: NodeID) {
         switch NodeChannel(channel) {
         case .filled: self.blocked.receive(message)
@@ -204,7 +207,7 @@ package final class RedisService {
             self.receive(message, from: node)
         case .tracking: self.receiveTracking(message, from: node)
         case .offers: self.sentinel.receive(message, from: node)
-        // Older nodes let clients publish there.
+        // Older nodes let clients publish on Sentinel channels, so drop those messages.
         case nil: if !SentinelChannels.contains(channel) { self.subscriptions.deliver(message, on: channel) }
         }
     }
@@ -221,7 +224,7 @@ package final class RedisService {
             self.blocked.onWake(name, nextSince: nextSince)
         case .woken(let name): self.waiterRegistry.onWoken(node, for: name)
         case .filledRecently(let name, let lookedAt, let age):
-            // The time that this answer took to arrive can only cause a needless read.
+            // The transit time of this message can at worst cause a needless read.
             if self.host.instant.since(lookedAt) >= age { self.blocked.onWake(name, nextSince: nil) }
         }
     }
@@ -239,7 +242,7 @@ package final class RedisService {
         self.host.ask(request, timeout: self.timeout, then: then)
     }
 
-    /// Reads the heads of keys side by side, without locks; `then` gets the first failure.
+    /// Reads the heads of keys concurrently, without locks. `then` receives the first failure, or nil.
     func readHeads(_ names: [ObjectName], each: @escaping (KeyState) -> Void, then: @escaping (Reply?) -> Void) {
         var failure: Reply?
         Fanout.run(names.count) { place, fanout in
@@ -257,7 +260,8 @@ package final class RedisService {
         }
     }
 
-    /// Hands a message to the subscribers of all regions. Each makes its own keyspace notifications, when it has the change.
+    /// Publishes a message in all regions. Keyspace notifications stay local, because each region generates its own
+    /// when it receives the change.
     func publish(_ message: ByteBuffer, on channel: ByteBuffer) {
         if self.host.isLinked, !Notifications.isNotificationChannel(channel) {
             self.host.sendToRegions(message, on: channel)
@@ -265,9 +269,9 @@ package final class RedisService {
         self.publishInRegion(message, on: channel)
     }
 
-    /// Hands a message to the subscribers of all members.
+    /// Publishes a message to the subscribers on all members of this cluster.
     package func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
-        // Older nodes of other regions let clients publish there.
+        // Older nodes of other regions let clients publish on Sentinel channels.
         guard !SentinelChannels.contains(channel) else { return }
         let format: FormatVersion = Channel.isShard(channel) ? .streams : .messages
         if NodeChannel(channel) == nil {
@@ -282,7 +286,7 @@ package final class RedisService {
         self.host.send(message, on: ByteBuffer(string: channel.rawValue), to: node, format: channel.format)
     }
 
-    /// Sends a message to a peer, or to this node. It never arrives within the call.
+    /// Sends a message to a peer or to this node. It is never delivered before the call returns.
     func send(_ message: WaiterMessage, to node: NodeID) {
         guard node == self.host.nodeID else { return self.send(message.encoded, on: .waiters, to: node) }
         self.host.schedule(after: .zero) { self.receive(message, from: node) }

@@ -3,16 +3,17 @@ import GyreCausality
 package import GyreMessages
 package import NIOCore
 
-/// What somebody may do at one moment, over any protocol: the grants, narrowed by the rules (docs/internals/access.md). Immutable.
+/// An immutable snapshot of what a requester may do over any protocol: its grants, narrowed by its rules
+/// (docs/internals/access.md).
 package final class Allowance: Rights {
-    /// Who.
+    /// The requester that has these rights.
     package let holder: Requester
-    /// The grants and rules of a user; nothing for other holders.
+    /// The grants and rules of a user. Empty for other requesters.
     package let rights: UserRights
     private let keys: [(pattern: GlobPattern, permissions: Permissions)]?
     private let channels: [GlobPattern]?
     private let commands: CommandRules
-    /// What may be done with all keys, whatever their names are.
+    /// The permissions that the key patterns allow on every key, regardless of its name.
     private let onAllKeys: Permissions
     private let hasDatabase: Bool
 
@@ -31,7 +32,7 @@ package final class Allowance: Rights {
 
     package var isAdmin: Bool { self.lack(of: .everywhere(.admin)) == nil }
 
-    /// Why there is no grant for something; nil if there is.
+    /// Returns why the grants do not cover `need`, or nil if they do.
     private func lack(of need: AccessNeed) -> String? {
         switch self.holder {
         case .owner: nil
@@ -47,7 +48,8 @@ package final class Allowance: Rights {
         bucket == ScriptStore.bucket || bucket == FunctionCatalog.bucket
     }
 
-    /// The buckets of scripts and functions are everybody's, though a grant on `redis:*` covers their names.
+    /// The buckets of scripts and functions are shared by all users. A grant on `redis:*` covers their names, but is
+    /// not enough to write to them.
     private func lack(onScripts need: AccessNeed, of name: UserName) -> String? {
         guard case .bucket(let permissions, let bucket) = need, Self.storesCode(bucket),
             permissions.contains(.write), self.rights.objection(to: .everywhere(.write), of: name) != nil
@@ -55,7 +57,7 @@ package final class Allowance: Rights {
         return self.rights.objection(to: .everywhere(.admin), of: name)
     }
 
-    /// What a user without rules may do with a bucket for certain.
+    /// The permissions that a user without rules has on a bucket without further checks.
     package func plainPermissions(on bucket: ByteBuffer) -> Permissions {
         Self.storesCode(bucket) ? [] : self.rights.permissions(on: bucket)
     }
@@ -66,7 +68,7 @@ package final class Allowance: Rights {
 
     // MARK: - Keys
 
-    /// Why the patterns keep the user from a key, or from all keys where `key` is nil; nil if they do not.
+    /// Returns why the key patterns deny access to `key`, or to all keys if it is nil. Returns nil if they allow it.
     private func objection(to permissions: Permissions, on key: ByteBuffer?, in bucket: ByteBuffer) -> String? {
         let missing = permissions.intersection([.read, .write]).subtracting(self.onAllKeys)
         guard !missing.isEmpty else { return nil }
@@ -80,8 +82,9 @@ package final class Allowance: Rights {
 
     private static func isDatabase(_ bucket: ByteBuffer) -> Bool { Database.scopes.contains { $0.covers(bucket) } }
 
-    /// Whether an object of Gyre's own, or a whole bucket where `key` is nil, gives access to other keys, so that its name must not be matched
-    /// against patterns: the elements of long lists, the names of restored keys, and code that runs with the rights of its caller.
+    /// Whether an internal object, or its whole bucket if `key` is nil, gives access to other keys. Such a name must
+    /// not be matched against key patterns. This applies to the segments of long lists, the names of restored keys, and
+    /// code that runs with the rights of its caller.
     private static func concernsAllKeys(_ permissions: Permissions, on key: ByteBuffer?, in bucket: ByteBuffer) -> Bool
     {
         if bucket.readableBytesView.elementsEqual(RestoreNoteKeys.bucket.utf8) {
@@ -109,7 +112,7 @@ package final class Allowance: Rights {
         self.lack(of: .bucket(.list, bucket)) == nil && self.objection(to: .read, on: nil, in: bucket) == nil
     }
 
-    /// Those keys of a bucket that a listing may show.
+    /// Returns the keys among `keys` that a listing may show.
     package func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer) -> [ByteBuffer] {
         guard self.lack(of: .bucket(.list, bucket)) == nil else { return [] }
         guard self.objection(to: .read, on: nil, in: bucket) != nil else { return keys }
@@ -119,9 +122,11 @@ package final class Allowance: Rights {
 
     // MARK: - The native protocol and HTTP
 
-    /// Why a request is refused; nil if it is not. Without a `key`, reading and writing are about all keys.
+    /// Returns why a request is refused, or nil if it is allowed. If `key` is nil, the request needs access to all
+    /// keys.
     ///
-    /// On a database a request counts as the Redis command that does the same, so that no rule can be evaded by another protocol.
+    /// A request on a Redis database is checked like the equivalent Redis command, so that no rule can be evaded
+    /// through another protocol.
     package func objection(to need: AccessNeed, key: ByteBuffer? = nil, isDelete: Bool = false) -> String? {
         if let reason = self.lack(of: need) { return reason }
         guard !self.rights.rules.isEmpty else { return nil }
@@ -147,7 +152,7 @@ package final class Allowance: Rights {
 
     // MARK: - Redis
 
-    /// Why a command is refused, and the bucket that this is about; nil if it is not.
+    /// Returns why a command is refused and the bucket concerned, or nil if the command is allowed.
     package func objection(
         to command: Command, _ arguments: Arguments, in database: ByteBuffer
     ) -> (reason: String, bucket: ByteBuffer?)? {
@@ -162,20 +167,20 @@ package final class Allowance: Rights {
         guard case .bucket(let permissions, let first)? = needs.first else {
             return self.objection(toKeyless: command, arguments).map { ($0, nil) }
         }
-        // Otherwise it would evade a rule that forbids deleting the keys of a database.
+        // Otherwise `GYRE.DEL` could evade a rule that forbids deleting the keys of a database.
         if command === SiblingCommands.deleteCommand, Self.isDatabase(first), !self.commands.allows("del") {
             return (self.lacks("run the 'del' command"), first)
         }
         guard self.onAllKeys != [.read, .write] else { return nil }
-        // A listing leaves out what its user does not see.
+        // Listings are allowed, because they omit the keys that the user may not see.
         if command.keys.isNone { return self.objection(to: permissions, on: nil, in: first).map { ($0, first) } }
-        // As in Redis, since the names are not known before the command runs.
+        // As in Redis, this needs access to all keys, because the names are not known before the command runs.
         if command.flags(for: arguments).contains(.readsAnyKey),
             let reason = self.objection(to: .read, on: nil, in: first)
         {
             return (reason, first)
         }
-        // Each call of a script is asked for by itself.
+        // A script needs only read access here, because each command that it calls is checked separately.
         let asked = if case .script = command.handler { Permissions.read } else { permissions }
         for (bucket, key) in command.places(arguments, database: database) {
             guard let reason = self.objection(to: bucket == first ? asked : .write, on: key, in: bucket) else {
@@ -190,7 +195,7 @@ package final class Allowance: Rights {
         self.objection(to: command, arguments, in: database).map { self.refusal($0.reason) }
     }
 
-    /// How a Redis client is told.
+    /// Returns the Redis error reply for a refusal.
     package func refusal(_ reason: String) -> Reply {
         .error(self.holder == .unknown ? "NOAUTH Authentication required." : "NOPERM \(reason)")
     }
@@ -199,7 +204,7 @@ package final class Allowance: Rights {
 
     private func objection(toKeyless command: Command, _ arguments: Arguments) -> String? {
         if command === Monitors.command {
-            // It shows every value and every message.
+            // `MONITOR` shows every value and every message.
             let hearsAll = self.channels?.contains(where: \.matchesAll) ?? true
             return self.objection(to: .everywhere(.read)) ?? (hearsAll ? nil : self.lacks("access all channels"))
         }
@@ -214,7 +219,7 @@ package final class Allowance: Rights {
             isAllowed = self.allows(channel: arguments[1])
         case "subscribe", "ssubscribe": isAllowed = arguments.from(1).allSatisfy { self.hears(nil, on: $0) }
         case "psubscribe":
-            // This only spares a client the wait for nothing: each message is asked for by itself.
+            // This check only reports a useless subscription early. Each message is checked again on delivery.
             let patterns = self.rights.rules.channels ?? []
             isAllowed = arguments.from(1).allSatisfy { patterns.contains($0) || self.allows(channel: $0) }
         default: isAllowed = true
@@ -228,7 +233,7 @@ package final class Allowance: Rights {
         self.hears(Optional(message), on: channel)
     }
 
-    /// Without a message, whether there may be any that it hears.
+    /// Whether the user may receive `message`. If that is nil, whether the user may receive any message on the channel.
     private func hears(_ message: ByteBuffer?, on channel: ByteBuffer) -> Bool {
         if self.holder == .owner { return true }
         guard self.rights.isEnabled, self.hasDatabase, self.allows(channel: channel) else { return false }
@@ -241,14 +246,14 @@ package final class Allowance: Rights {
 }
 
 extension Command {
-    /// Whether it sends, hears or shows something on channels.
+    /// Whether the command publishes to, subscribes to or inspects channels.
     var isOfChannels: Bool {
         ["publish", "spublish", "subscribe", "psubscribe", "ssubscribe", "pubsub"].contains(self.name)
     }
 }
 
 extension AccessNeed {
-    /// The bucket that it is about, if it is about one.
+    /// The bucket concerned, if any.
     package var bucket: ByteBuffer? { if case .bucket(_, let bucket) = self { bucket } else { nil } }
 }
 

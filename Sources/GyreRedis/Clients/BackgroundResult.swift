@@ -6,7 +6,7 @@ import GyreData
 /// A command with a million arguments takes seconds. On the node's thread, it would stall all other clients, and its
 /// own locks would expire.
 final class BackgroundResult: Sendable {
-    /// A command with more arguments runs on another thread.
+    /// A command with more arguments than this runs on a background thread.
     static let foregroundArgumentsMax = 65_536
 
     private let transaction: Transaction

@@ -8,60 +8,60 @@ final class Batch: Work {
     enum Part {
         case command(Command, Arguments, [ObjectName])
         case script(Script)
-        /// `PUBLISH`, whose message goes out after the commit.
+        /// A `PUBLISH`, whose message is sent after the commit.
         case publish(ByteBuffer, channel: ByteBuffer)
         /// A command about the connection or the server, which runs after the commit.
         case later(Command, Arguments)
-        /// One whose arguments are wrong.
+        /// A command with invalid arguments, and its error reply.
         case refused(Reply)
     }
 
-    /// The most scripts that run or wait for a thread.
+    /// The maximum number of scripts that are running or waiting for a thread.
     private static let scriptsMax = 4_096
-    /// How long its commands may run, while others wait for its keys.
+    /// The time limit for the commands of a batch, during which other clients wait for its keys.
     private static let runMost = TimeSpan.seconds(30)
-    /// After so long, the batch of a pipeline ends with the next command, so that other clients get the keys.
+    /// After this long, the batch of a pipeline ends at the next command boundary, so that other clients get the keys.
     private static let turnMost = TimeSpan.milliseconds(100)
 
     let parts: [Part]
-    /// What each of them was sent as, and by whom.
+    /// The original command and user of each part.
     let calls: [Call]
     let user: User
-    /// The keys that are read first, and locked unless it is read-only.
+    /// The keys that are read first. They are locked unless the batch is read-only.
     let names: [ObjectName]
     let watch: Watch?
     private let isReadOnly: Bool
     private let service: RedisService
     private let scripts: [Script]
-    /// The texts of the scripts, or the replies in their place.
+    /// The source of each script, or the error to reply with instead.
     private var sources: [ScriptStore.Found] = []
     private var scriptsRun = 0
     /// Whether scripts have run since the execution last reserved memory for the growth of the transaction.
     private var hasUnreservedGrowth = false
     private var replies: [Reply] = []
-    /// The result of the next part, if that has run on another thread.
+    /// The result of the next part, if it has run on a background thread.
     private var background: BackgroundResult?
-    /// The reply in place of all, where nothing is written.
+    /// The single reply that replaces all others if the batch writes nothing.
     private var refusal: Reply?
-    /// For the replies.
+    /// The memory for the replies.
     private var reservation: Reservation
-    /// Bytes of the replies to earlier parts of its `EXEC`.
+    /// The size of the replies to earlier batches of the same `EXEC`.
     var earlierReplyBytes = 0
-    /// For the commands of a pipeline, the numbers of parts after which it may end early.
+    /// For a pipeline, the part counts at which a command is complete, so that the batch may end early.
     var commandEnds: Set<Int> = []
-    /// The places of the parts whose keys are already counted in the node's traffic.
+    /// The indices of the parts whose keys are already counted in the node's traffic.
     var countedParts: Set<Int> = []
-    /// When it began to wait for its keys.
+    /// When the batch began to wait for its keys.
     private var submittedAt = Instant.start
-    /// When its first command ran.
+    /// When the first command ran.
     private var beganAt: Instant?
     private var done: ((Result<[Reply], Refusal>) -> Void)?
 
-    /// The one reply of a batch that has not taken effect, or not for certain.
+    /// The single reply to a batch that failed or has an unknown outcome.
     struct Refusal: Error {
         let reply: Reply
         var cause: ExecutionError?
-        /// The place of the part at which the batch was abandoned, if it was abandoned before its end.
+        /// The index of the part at which the batch was abandoned, if it was abandoned before its end.
         var failedPart: Int?
     }
 
@@ -91,7 +91,8 @@ final class Batch: Work {
     var hasScript: Bool { !self.scripts.isEmpty }
     var hasLater: Bool { self.parts.contains { if case .later = $0 { true } else { false } } }
 
-    /// What it touches in its pipeline. A script may use any key, and a message follows the writes of all.
+    /// The keys that the batch accesses, for ordering in its pipeline. A batch with a script or a message counts as
+    /// accessing all keys, because a script may use any key and a message must follow all earlier writes.
     var access: KeyAccess {
         let isAboutNames = self.parts.allSatisfy {
             guard case .command(let command, let arguments, _) = $0 else { return false }
@@ -107,7 +108,7 @@ final class Batch: Work {
         return [.exclusive, .headOnly]
     }
 
-    /// Makes its scripts known to the node, as an `EVALSHA` behind them takes for granted.
+    /// Adds the batch's scripts to the node's cache, because a later `EVALSHA` in the pipeline relies on them.
     func rememberScripts() {
         for script in self.scripts { self.service.scripts.remember(script.text) }
         for case .later(let command, let arguments) in self.parts where command.name == "script" {
@@ -138,7 +139,7 @@ final class Batch: Work {
                 self.finish((error as? Failure).map { .failed($0) })
             case .success(let sources):
                 self.sources = sources
-                // No key is locked for a script that nobody has sent.
+                // Do not lock any keys for an unknown script.
                 guard self.parts.count == 1, self.watch == nil, case .failure(let error) = sources[0] else {
                     return service.executor.run(self, on: self.names, mode)
                 }
@@ -172,7 +173,7 @@ final class Batch: Work {
         let took = now.since(self.beganAt ?? now)
         let endsEarly = took >= Self.turnMost && self.commandEnds.contains(self.replies.count)
         guard self.replies.count < self.parts.count, !endsEarly else {
-            // Rights may have been taken away while it has paused.
+            // The user's rights may have been revoked during a pause.
             return (took > .zero ? self.calls.refusal : nil).map(self.abandon) ?? .done
         }
         guard took < Self.runMost else {
@@ -190,7 +191,7 @@ final class Batch: Work {
                 return BackgroundResult.compute(command, arguments, on: names) { self.background = $0 }
             }
             guard transaction.missing.isEmpty else { return .paused(self.readMissing) }
-            // A limit is nothing that a client of Redis expects of one command, so none takes effect.
+            // Redis clients do not expect a single command to fail on a limit, so the whole batch is abandoned.
             if reply.isFailure { return self.abandon(reply) }
             self.calls[self.replies.count].tracked?.note(command.flags(for: arguments), on: names, in: transaction)
         case .script:
@@ -205,7 +206,7 @@ final class Batch: Work {
         return self.keep(reply, bytes: reply.bytesExpected).map(self.abandon) ?? .unfinished
     }
 
-    /// Keeps a reply; returns the refusal where there is no room for it.
+    /// Stores a reply. Returns an error reply if there is no room for it.
     private func keep(_ reply: Reply, bytes: Int) -> Reply? {
         guard self.earlierReplyBytes + self.reservation.bytes + bytes <= Reply.bytesMax else { return .tooLong }
         guard self.reservation.grow(by: bytes) else { return .overloaded }
@@ -231,8 +232,8 @@ final class Batch: Work {
         return .abandoned
     }
 
-    /// How many of the next parts are scripts that may run as one sequence. A batch that is due to end early must stay
-    /// `withinCommand`, or its sequences could pass every place at which it can end.
+    /// Returns how many of the next parts are scripts that may run as one sequence. A batch that is due to end early
+    /// must pass `withinCommand`, or its sequences could skip every boundary at which it can end.
     private func consecutiveScriptCount(withinCommand: Bool) -> Int {
         var count = 0
         for place in self.parts.indices[self.replies.count...].prefix(ScriptSequence.scriptsMax) {
@@ -243,7 +244,7 @@ final class Batch: Work {
         return count
     }
 
-    /// Runs the next script, and up to `count` in all.
+    /// Runs the next scripts: at least one, and at most `count`.
     private func runScripts(_ count: Int, in execution: Execution) {
         let places = self.scriptsRun..<self.scriptsRun + count
         ScriptSequence.run(self.scripts[places], self.sources[places], for: self.user, in: execution, self.service) {
@@ -276,7 +277,7 @@ final class Batch: Work {
 
     func finish(_ error: ExecutionError?) {
         self.reservation.bytes = 0
-        // One that is too large runs again in parts.
+        // A batch that is too large runs again in parts, which are counted then.
         if error != .tooLarge { self.noteTraffic() }
         let replies = self.replies.takeAll()
         let refusal = error == nil || error == .abandoned ? self.refusal : error.map(Reply.init)
@@ -294,7 +295,7 @@ final class Batch: Work {
             refusal.map { .failure(Refusal(reply: $0, cause: error, failedPart: failedPart)) } ?? .success(replies))
     }
 
-    /// Adds the buckets that it may have written, once it has run.
+    /// Records the buckets that the batch may have written. Call this after it has run.
     func noteWrites(in written: inout WrittenBuckets) {
         for case .command(let command, _, let names) in self.parts where command.flags.contains(.write) {
             written.note(names)
@@ -302,7 +303,7 @@ final class Batch: Work {
         for script in self.scripts { written.note(script.fate.used.lazy.filter(\.value).map(\.key)) }
     }
 
-    /// Counts its keys, once however often it was begun.
+    /// Counts the batch's keys in the node's traffic, once regardless of restarts.
     private func noteTraffic() {
         let traffic = self.service.traffic
         let parts = self.parts.prefix(self.isJoined ? self.replies.count : .max)

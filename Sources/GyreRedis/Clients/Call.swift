@@ -1,23 +1,24 @@
 import NIOCore
 
-/// A command as somebody has sent it. One that waits is kept like this, since rights count at the moment of the effect.
+/// A command together with its user and database. A waiting command is kept in this form, because its permissions are
+/// checked when it takes effect.
 struct Call {
     let command: Command
     let arguments: Arguments
-    /// The bucket that its client had chosen.
+    /// The bucket of the database that the client had selected.
     let database: ByteBuffer
     let user: User
-    /// Nil unless its client tracks keys.
+    /// Nil unless the client tracks keys.
     var tracked: TrackedCall?
-    /// Whether it was sent between `MULTI` and `EXEC`.
+    /// Whether the command was sent between `MULTI` and `EXEC`.
     var isQueued = false
 
-    /// Why it may not take effect now; nil if it may.
+    /// The error reply if the user's current rights do not allow the command, and otherwise nil.
     var refusal: Reply? { self.user.rights()?.refusal(of: self.command, self.arguments, in: self.database) }
 }
 
 extension [Call] {
-    /// Why one of these, which are of one user, may not take effect now.
+    /// The error reply for the first call that is not allowed now. All calls must have the same user.
     var refusal: Reply? {
         guard let rights = self.first?.user.rights() else { return nil }
         for call in self {
@@ -28,7 +29,7 @@ extension [Call] {
 }
 
 extension Client {
-    /// That command, as the client sends it now.
+    /// Returns a `Call` with the client's current user and database.
     func call(_ command: Command, _ arguments: Arguments) -> Call {
         Call(
             command: command, arguments: arguments, database: self.state.bucket, user: self.user,

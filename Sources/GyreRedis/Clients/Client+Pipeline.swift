@@ -3,25 +3,25 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Running commands in their turn, and sending replies in their order.
+/// Schedules the commands of a pipeline, and sends their replies in order.
 extension Client {
     // MARK: - Entering
 
-    /// Replies to a command that asks the node nothing.
+    /// Replies to a command that needs no request to the node.
     package func reply(_ reply: Reply) {
         self.countImmediateCall(reply)
         guard !self.pipeline.isEmpty else {
             if !self.state.isSilent { self.connection?.write(reply, self.state.version) }
             return
         }
-        // A client can have anything sent back to it, so this is charged like a value. What tells of something that was done, such as
-        // `QUEUED` or the head of an `EXEC`, is no longer than a refusal and always goes out.
+        // A client can have any data echoed back, so the reply is charged like a value. Confirmations such as `QUEUED`
+        // or the header of an `EXEC` reply are no longer than an error, and are always sent.
         let bytes = reply.bytesExpected
         self.append(
             bytes > Reservation.itemBytes && !self.service.requests.admits(bytes) ? .overloaded : reply, charged: true)
     }
 
-    /// Puts a reply behind those that are waited for.
+    /// Queues a reply after the pending replies.
     @discardableResult
     func append(_ reply: Reply, charged isCharged: Bool = false) -> PendingCommand {
         let bytes = reply.bytesExpected
@@ -32,7 +32,8 @@ extension Client {
         return command
     }
 
-    /// Keeps the place of a reply that comes later; returns what takes it. With `pausesClient` no further command is run until then.
+    /// Reserves a position for a later reply, and returns the closure that delivers it. If `pausesClient` is set, no
+    /// further command runs until then.
     package func replyLater(version: ProtocolVersion? = nil, pausesClient: Bool = false) -> (Reply) -> Void {
         let command = PendingCommand(.none, .other, bytes: 0, version: version, of: self)
         command.row = self.uncounted.take()
@@ -45,7 +46,7 @@ extension Client {
         }
     }
 
-    /// Gives a job its place in the pipeline.
+    /// Adds a job to the pipeline.
     func enter(
         _ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int = 0, tokens: Set<UInt64> = [],
         joins: @autoclosure () -> Batch.Part? = nil, _ job: @escaping Command.Job
@@ -58,7 +59,7 @@ extension Client {
         self.noteWaiting(command, joins: joins())
     }
 
-    /// The same for a plain `GET` or `SET`.
+    /// Adds a plain `GET` or `SET` to the pipeline.
     func enter(_ request: ClientRequest, _ row: Command, _ arguments: Arguments, _ name: ObjectName) {
         let isWrite = row.flags.contains(.write)
         let access = KeyAccess(isWrite ? .write : .read, name)
@@ -77,7 +78,7 @@ extension Client {
         // A `SET` that began before this read arrived may already have been replaced by another client's write.
         let hasBegunEarlier = blocker.start == nil && blocker.startedAt < command.startedAt
         if hasBegunEarlier, self.service.host.usesBallots(in: name.bucket) { return }
-        // It shows what that `SET` writes, and so nothing has to wait for it.
+        // The read will return the value of that `SET`, so no later command has to wait for it.
         self.pipeline.touch(command, .none)
         command.joinable = nil
         (command.readsEarlierWrite, command.replyBytes, command.values) = (true, written.readableBytes, 0)
@@ -85,7 +86,7 @@ extension Client {
         self.expectedValues -= 1
     }
 
-    /// Prepares a single command that has to wait for running in a group, as `part`.
+    /// Prepares a waiting command so that it can run in a `PipelineGroup` as `part`.
     private func noteWaiting(_ command: PendingCommand, joins part: Batch.Part?) {
         // A watch must see the keys that its client reads.
         guard let part, let call = command.call, command.access.mode != .read || self.state.watch == nil else {
@@ -99,21 +100,21 @@ extension Client {
                 parts: [part], calls: [call], names: names, isExec: false, hasScript: false, isCounted: true))
     }
 
-    /// A command has to wait. A write is then run even if the client disconnects.
+    /// Records that a command has to wait. A waiting write runs even if the client disconnects.
     func noteWaiting(_ command: PendingCommand, joinable: Joinable?) {
         guard command.stages == nil else { return }
         command.joinable = joinable
         guard command.access.isWrite else { return }
         command.isDelayedWrite = true
         if joinable != nil, command.values > 1 {
-            // Its keys are read under the memory limit of the executor. Counting each would keep groups small.
+            // The executor's memory limit covers these reads. Counting each key would keep groups small.
             self.expectedValues -= command.values - 1
             command.values = 1
         }
         self.outliving += 1
     }
 
-    /// Nil where there is no memory for it, which is then its reply.
+    /// Appends a command to the pipeline. If there is no memory for it, replies with an error and returns nil.
     func admit(_ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int) -> PendingCommand? {
         guard self.service.requests.admits(bytes) else {
             if access.isWrite { self.filling?.hasFailed = true }
@@ -122,7 +123,7 @@ extension Client {
         }
         var access = access
         if self.filling != nil { access.isPlainSet = false }
-        // Two writes of one key may then go different ways, or one may be refused and sent again.
+        // During a ring change, two writes of one key may take different routes, or one may be refused and sent again.
         if access.isBlindWrite, self.service.host.isRingChanging { access.mode = .update }
         let command = PendingCommand(access, operation, bytes: bytes, of: self)
         (command.values, command.stages) = (values, self.filling)
@@ -134,7 +135,7 @@ extension Client {
         return command
     }
 
-    /// Begins a command, or lets it wait; returns the command that it waits for.
+    /// Starts a command or makes it wait. Returns the command that it waits for, if any.
     @discardableResult
     func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) -> PendingCommand? {
         if let delayed = self.delayedWrite {
@@ -159,7 +160,7 @@ extension Client {
         return blocker
     }
 
-    /// The connection has run all commands that it has, or may run no more for now.
+    /// Called when the connection has run all received commands, or may not run any more for now.
     package func endInput() {
         self.hasMoreInput = false
         self.releaseDelayedWrite()
@@ -188,7 +189,7 @@ extension Client {
         }
     }
 
-    /// Begins a command that has waited, unless it has to wait for another one.
+    /// Starts a waiting command, unless it now has to wait for another one.
     func resume(_ command: PendingCommand) {
         guard command.start != nil else { return }
         if let next = self.pipeline.blocker(of: command) { return next.followers.append(command) }
@@ -196,7 +197,7 @@ extension Client {
         command.joinable = nil
         command.startedAt = self.service.host.instant
         if let refusal = command.call.take()?.refusal {
-            // Not from within, or the refusals of a whole pipeline would nest.
+            // Complete it later, or the refusals of a long pipeline would recurse.
             command.start = nil
             return self.service.host.goOnLater { self.complete(command, refusal) }
         }
@@ -247,11 +248,11 @@ extension Client {
         }
     }
 
-    /// The `SET` before a `GET` of its key is over.
+    /// Completes a `GET` after the preceding `SET` of its key has ended. `written` is nil if the `SET` failed.
     private func read(_ command: PendingCommand, written: ByteBuffer?) {
         if let written { return self.complete(command, .bulk(written)) }
         guard self.pipeline.contains(command) else { return }
-        // The write did not happen, or not for certain: the read has to be done. It must not show what came behind it.
+        // The write failed or has an unknown outcome, so the key must be read. The read must not see later writes.
         self.bufferedBytes -= command.replyBytes
         (command.readsEarlierWrite, command.replyBytes) = (false, 0)
         guard !self.pipeline.isOvertaken(command) else {
@@ -265,7 +266,7 @@ extension Client {
         self.resume(command)
     }
 
-    /// Sends the reply of the first command, and of those that were refused behind it.
+    /// Sends the reply of the first command, and the errors of the commands that were shed directly after it.
     private func send(_ reply: Reply, of command: PendingCommand) {
         self.pipeline.removeFirst()
         if command.isSilent { self.connection?.wake() } else { self.connection?.write(reply, command.version) }

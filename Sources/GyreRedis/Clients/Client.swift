@@ -4,32 +4,33 @@ package import GyreData
 import GyreMessages
 import NIOCore
 
-/// One Redis client of a node, without its socket: takes commands, and hands replies to its connection in their order.
+/// One Redis client of a node, without its socket. It receives commands and passes the replies to its connection in
+/// order.
 ///
-/// Commands that arrive together run together, and a client reads its own writes (`Pipeline`).
+/// Commands that arrive together run concurrently, and a client reads its own writes (`Pipeline`).
 package final class Client {
     let service: RedisService
-    /// Nil once the client is gone.
+    /// Nil once the client has disconnected.
     private(set) var connection: (any Connection)?
-    /// What the client has chosen.
+    /// The settings of the connection.
     package var state: ClientState
-    /// Whom it has logged in as.
+    /// The authenticated user.
     package var user = User()
     var pipeline = Pipeline()
-    /// What its requests take of the node's memory.
+    /// The memory used by the client's requests.
     package let requests: Account
-    /// For commands that wait for `EXEC`, and watched keys.
+    /// The memory for the commands that wait for `EXEC`, and for watched keys.
     private var queued: Reservation
-    /// Calls off the end of a large transaction that is left open.
+    /// Cancels the timer that expires a large open transaction.
     private var cancelExpiry: (() -> Void)?
-    /// Bytes of replies that are known and wait for an earlier one.
+    /// The size of the finished replies that wait for an earlier reply.
     package internal(set) var bufferedBytes = 0 {
         didSet { self.bufferedReservation.bytes = self.bufferedBytes > Reservation.freeBytes ? self.bufferedBytes : 0 }
     }
     private var bufferedReservation: Reservation
-    /// Bytes of replies that its connection keeps, as far as they count in the memory.
+    /// The size of the replies buffered in the connection that count against the memory limit.
     package var unreadBytes = 0
-    /// Values that are likely to be in the replies that are waited for.
+    /// The number of values expected in the pending replies.
     package internal(set) var expectedValues = 0 {
         didSet {
             if self.expectedValues != oldValue {
@@ -37,37 +38,37 @@ package final class Client {
             }
         }
     }
-    /// How long those values are likely to be.
+    /// Estimates the size of the expected values.
     package var pace = AnswerPace()
-    /// Whether something is under way beside which no further command may be run.
+    /// Whether a command is in progress during which no further command may run.
     package internal(set) var isPaused = false
-    /// Its last command, and when that came.
+    /// The latest command and its arrival time.
     package private(set) var last: (command: Command?, at: Instant)
-    /// What followed its last command, if that takes subcommands.
+    /// The subcommand of the latest command, if that command has subcommands.
     private var subcommand: String?
-    /// The command that is being begun.
+    /// The command that is being dispatched.
     private(set) var dispatched: (Command, Arguments)?
-    /// The row of that command in the statistics, until it is counted or a `PendingCommand` takes it over.
+    /// The statistics row of the dispatched command, until it is counted or a `PendingCommand` takes it over.
     var uncounted: CommandRow?
-    /// The `EXEC` whose commands are being entered, where each runs by itself.
+    /// The `EXEC` whose commands are being added to the pipeline, if they run individually.
     var filling: ExecStages?
     /// Whether the connection has more input, and will call `endInput` once it has run the commands in it.
     package var hasMoreInput = false
     /// The first write of a pipeline, while it waits for the commands that may share its transaction.
     var delayedWrite: PendingCommand?
-    /// Commands that are not over and are done though the client is gone.
+    /// The number of unfinished commands that run even if the client disconnects.
     package internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
-    /// What it waits for with a command such as `BLPOP`.
+    /// The state of a blocking command such as `BLPOP`.
     var blocked: BlockedClient?
-    /// Whether the client has said that it has no more to say.
+    /// Whether the client has closed its side of the connection.
     private(set) var hasLeft = false
-    /// What it has subscribed to; nil if it never has.
+    /// The client's subscriptions, or nil if it has never subscribed.
     var subscriber: Subscriber?
-    /// Nil unless it has turned `CLIENT TRACKING` on.
+    /// Nil unless `CLIENT TRACKING` is on.
     var tracker: Tracker?
     var written = WrittenBuckets()
 
-    /// `number` counts the connections of the node.
+    /// `number` is the serial number of the connection on this node.
     package init(number: UInt64, of service: RedisService, over connection: any Connection) {
         (self.service, self.connection, self.last) = (service, connection, (nil, service.host.instant))
         self.state = ClientState(number: number, client: service.clientNumber, cluster: service.clusterMode.newSession)
@@ -78,16 +79,16 @@ package final class Client {
     }
 
     var isConnected: Bool { self.connection != nil }
-    /// How many replies are not sent yet.
+    /// The number of replies that have not been sent yet.
     package var pendingCount: Int { self.pipeline.count }
-    /// Whether it waits in a command such as `BLPOP`.
     package var isBlocked: Bool { self.blocked != nil }
-    /// Its last command as `CLIENT LIST` shows it.
+    /// The latest command, as `CLIENT LIST` shows it.
     package var lastCommandName: String {
         guard let command = self.last.command else { return "NULL" }
         return command.name + (command.flags.contains(.container) ? self.subcommand.map { "|" + $0 } ?? "" : "")
     }
-    /// Whether a `GET` may be replied to without the client: nothing is before it, and it means what it always means.
+    /// Whether the connection may answer a `GET` without going through this object. That requires an empty pipeline and
+    /// no mode that affects the command.
     package var isIdle: Bool {
         self.pipeline.isEmpty && self.state.queue == nil && self.state.watch == nil && !self.state.isSilent
             && !self.isSubscribed && self.service.monitors.isEmpty && self.tracker == nil
@@ -96,14 +97,14 @@ package final class Client {
 
     // MARK: - Commands
 
-    /// A command has come, nil for an unknown one; `run` or a refusal follows.
+    /// Records the arrival of a command, which is nil if it is unknown. A call to `run` or a refusal follows.
     package func begin(_ command: Command?, at now: Instant) {
         self.state.beginCommand()
         if self.tracker != nil { self.expireCachingChoice() }
         self.last = (command, now)
     }
 
-    /// Runs the command, or keeps it for `EXEC`.
+    /// Runs the command, or queues it for `EXEC`.
     package func run(_ command: Command?, _ arguments: Arguments) {
         do {
             if let reply = self.replyAsSubscriber(command, arguments) {
@@ -131,7 +132,7 @@ package final class Client {
         self.chargeQueue()
     }
 
-    /// Refuses the command. A transaction that it is part of is not run.
+    /// Refuses the command, and marks an open transaction as failed.
     package func refuse(_ reply: Reply) {
         // An error from a handler is a failed call, which `reply` counts.
         if self.uncounted == nil { self.statistics.countRejection(self.last.command?.row, reply) }
@@ -140,7 +141,8 @@ package final class Client {
         self.reply(reply)
     }
 
-    /// Whether a command of so many arguments and bytes is refused for lack of memory before it is looked at.
+    /// Whether a command with `count` arguments of `bytes` in total must be refused for lack of memory before it is
+    /// processed.
     package func lacksRoom(for command: Command?, count: Int, bytes: Int) -> Bool {
         guard !self.service.requests.admits(bytes + (count + 1) * Reservation.itemBytes, after: self.queued.bytes)
         else { return false }
@@ -148,7 +150,7 @@ package final class Client {
             || self.state.queue?.isBroken == false && command?.isQueued == true
     }
 
-    /// Refuses the command as `-OVERLOADED`. When it comes to this there are many, so each costs as little as can be.
+    /// Refuses the command with `-OVERLOADED`. Overload causes many refusals, so each must be as cheap as possible.
     package func shed(_ command: Command?) {
         self.statistics.countOverload(command?.row)
         if command === Transactions.watch, self.state.queue == nil { self.watch.isBroken = true }
@@ -160,7 +162,7 @@ package final class Client {
         self.bufferedBytes += Reply.overloaded.bytesExpected
     }
 
-    /// Counts what waits for `EXEC`, and the watched keys. Much of that is kept for a while only.
+    /// Updates the memory charged for queued commands and watched keys. A large transaction gets an expiry timer.
     func chargeQueue() {
         self.queued.bytes = (self.state.queue?.keptBytes ?? 0) + (self.state.watch?.keptBytes ?? 0)
         guard self.queued.bytes > Reservation.freeBytes else { return self.cancelExpiry.take()?() ?? () }
@@ -176,7 +178,7 @@ package final class Client {
             "ERR unknown command '\(arguments.shown(0, 128))', with args beginning with: \(shown.joined())")
     }
 
-    /// Begins a command whose arity is right, by the kind of its handler.
+    /// Starts a command whose arity has been checked, according to the kind of its handler.
     func dispatch(_ command: Command, _ arguments: Arguments) throws {
         self.dispatched = (command, arguments)
         defer { self.dispatched = nil }
@@ -194,7 +196,7 @@ package final class Client {
                 return self.enter(
                     KeyAccess(.update, names), command.operation, bytes: arguments.keptBytes, job)
             }
-            // A walk counts as so many values that nothing else is begun meanwhile.
+            // A listing counts as so many values that no other command starts while it runs.
             let values = names.isEmpty ? 128 : 1
             self.enter(
                 KeyAccess(.read, names), names.isEmpty ? .other : .get, bytes: arguments.keptBytes, values: values
@@ -217,13 +219,13 @@ package final class Client {
                 return .count(service.subscribers(of: channel))
             }
             guard self.pipeline.isEmpty, self.filling == nil else {
-                // A client that hears itself must get the reply before the message, which a transaction would not ensure.
+                // A subscriber must get the reply before its own message, which a transaction would not ensure.
                 let part: Batch.Part? = self.isSubscribed ? nil : .publish(arguments[2], channel: channel)
                 return self.enter(KeyAccess(.publish, []), .other, bytes: arguments.keptBytes, joins: part) {
                     $0(publish())
                 }
             }
-            // A client that hears itself gets the reply first.
+            // A subscriber gets the reply before its own message.
             let delaysMessages = self.delayMessages()
             self.reply(publish())
             if delaysMessages { self.releaseMessages() }
@@ -267,16 +269,18 @@ package final class Client {
         }
     }
 
-    /// The request that does without the executor. A client that watches keys has none for reads, since its watch has to see them.
+    /// Returns a request that bypasses the executor, if the command has one. Reads never bypass it while the client
+    /// watches keys, because the watch has to see them.
     func plainRequest(_ command: Command, _ arguments: Arguments, _ names: [ObjectName]) throws -> ClientRequest? {
         guard let plain = command.plain, self.state.watch == nil || command.flags.contains(.write) else { return nil }
         guard !self.isTracked(command) else { return nil }
         return try plain(arguments, names[0], self)
     }
 
-    /// A put over whatever is there.
+    /// Returns a put that overwrites the current value.
     ///
-    /// The TTL begins when the coordinator stores the value. An absolute `expiry` overrides it, so that no delay postpones it.
+    /// The TTL begins when the coordinator stores the value. An absolute `expiry` overrides it, so that no delay
+    /// postpones it.
     func put(_ value: ByteBuffer, under name: ObjectName, ttl: UInt64?, expiry: UInt64? = nil) -> ClientRequest {
         var put = PutRequest(
             id: self.state.nextID(), name: name, seen: .overwrite, value: value, timeToLiveMilliseconds: ttl)
@@ -286,7 +290,7 @@ package final class Client {
         return .put(put)
     }
 
-    /// Deletes what buckets hold, once that is in the audit log.
+    /// Returns a job that records the flush in the audit log and then deletes all keys of the buckets.
     func flush(_ buckets: [ByteBuffer]) -> Command.Job {
         for bucket in buckets { self.written.note(bucket) }
         return { [connection = self.connection, service = self.service] done in
@@ -302,24 +306,25 @@ package final class Client {
         }
     }
 
-    /// The reply of a command that has changed nothing, if there is memory for it.
+    /// Returns the reply of a command that has changed nothing, or an error if there is no memory for that reply.
     private func bounded(_ reply: Reply) -> Reply { self.service.memory.refusal(ofReply: reply.bytesExpected) ?? reply }
 
     // MARK: - The end
 
-    /// The client has no more to say. One that has closed its side looks the same as one that was killed, so it waits for nothing any more.
+    /// Handles the end of the client's input. A half-closed connection cannot be distinguished from a killed client, so
+    /// a blocking command stops waiting.
     package func leave() {
         self.hasLeft = true
         self.blocked?.leave()
     }
 
-    /// Lets a blocked client look a last time; the node stops.
+    /// Makes a blocked client check its keys one last time, because the node is stopping.
     package func hurry() { self.blocked?.hurry() }
 
     /// Ends the wait of a blocked client.
     package func unblock(with reply: Reply) { self.blocked?.dismiss(with: reply) }
 
-    /// The client is gone. What has begun comes to its end, and so does an `EXEC`.
+    /// Handles a closed connection. Commands that have started run to completion, and so does an `EXEC`.
     package func disconnect() {
         self.unsubscribeFromAll()
         self.endTracking()
@@ -331,7 +336,7 @@ package final class Client {
         if self.outliving == 0 { self.dropPending() }
     }
 
-    /// Forgets the commands whose replies are not sent.
+    /// Discards the commands whose replies have not been sent.
     package func dropPending() {
         self.pipeline.removeAll()
         self.delayedWrite = nil
@@ -340,6 +345,6 @@ package final class Client {
 }
 
 extension Command {
-    /// What a command on keys counts as.
+    /// The kind of operation as which a data command is counted in the metrics.
     var operation: OperationKind { self.flags.contains(.deletes) ? .delete : self.flags.contains(.write) ? .put : .get }
 }

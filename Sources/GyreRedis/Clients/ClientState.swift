@@ -3,37 +3,36 @@ import GyreData
 import GyreMessages
 package import NIOCore
 
-/// What a client has chosen for its connection. Pure value.
+/// The settings of one client connection.
 package struct ClientState {
     private enum Replies { case on, off, skip }
 
-    /// What clients are told in place of Redis's version: the one whose commands these are like.
+    /// The version reported to clients: the Redis version with which the commands are compatible.
     package static let redisVersion = "7.4.0"
-    /// What Redis calls a server that takes writes, as every node does.
+    /// The role that Redis reports for a server that accepts writes, as every node does.
     package static let role = "role:master"
 
-    /// The number that `CLIENT ID` tells; counts connections.
+    /// The serial number of the connection, which `CLIENT ID` returns.
     package let number: UInt64
-    /// What it speaks.
     package var version = ProtocolVersion.two
-    /// What it calls itself.
+    /// The name set with `CLIENT SETNAME`.
     package var name = ByteBuffer()
-    /// What `CLIENT SETINFO` has said. `RESET` keeps it.
+    /// The values set with `CLIENT SETINFO`. `RESET` keeps them.
     package internal(set) var library = (name: "", version: "")
-    /// 0 to 15.
+    /// The selected database, from 0 to 15.
     package private(set) var database = 0
     /// The bucket of the database.
     package private(set) var bucket = Database.buckets[0]
-    /// Whether the command that has come now gets no reply.
+    /// Whether the reply to the current command is suppressed.
     package internal(set) var isSilent = false
     /// The transaction that the client has begun.
     package var queue: QueuedCommands?
-    /// The keys that it watches.
+    /// The watched keys.
     var watch: Watch?
     var cluster: ClusterSession
     /// Which commands get replies (`CLIENT REPLY`).
     private var replies = Replies.on
-    /// Names its writes, for deduplication.
+    /// The client part of the request IDs, by which writes are deduplicated.
     private let client: UInt64
     private var sequence: UInt64 = 0
 
@@ -43,12 +42,11 @@ package struct ClientState {
         self.cluster = cluster
     }
 
-    /// How many keys it watches.
     package var watchedKeyCount: Int { self.watch?.names.count ?? 0 }
 
     mutating func select(_ database: Int) { (self.database, self.bucket) = (database, Database.buckets[database]) }
 
-    /// Forgets all choices.
+    /// Restores the default settings.
     mutating func reset() {
         (self.version, self.name, self.queue, self.watch) = (.two, ByteBuffer(), nil, nil)
         (self.replies, self.isSilent) = (.on, false)
@@ -61,7 +59,7 @@ package struct ClientState {
         if self.replies == .skip { self.replies = .on }
     }
 
-    /// `CLIENT REPLY`.
+    /// Implements `CLIENT REPLY`.
     mutating func chooseReplies(_ choice: Keyword?) throws(ReplyError) {
         switch choice {
         case "ON": (self.replies, self.isSilent) = (.on, false)
@@ -71,7 +69,7 @@ package struct ClientState {
         }
     }
 
-    /// Takes up what `HELLO` chose, and returns its reply.
+    /// Applies the options of `HELLO`, and returns its reply.
     package mutating func welcome(_ version: ProtocolVersion, _ name: ByteBuffer?) -> Reply {
         let role = Self.role.split(separator: ":").map { Reply.text(String($0)) }
         (self.version, self.name) = (version, name ?? self.name)
@@ -83,7 +81,7 @@ package struct ClientState {
         ])
     }
 
-    /// Names one write.
+    /// Returns a new request ID for a write.
     mutating func nextID() -> RequestID {
         self.sequence += 1
         return RequestID(client: self.client, sequence: (self.number << 32 &+ self.sequence) & (1 << 63 - 1))

@@ -1,12 +1,13 @@
 import GyreMessages
 import NIOCore
 
-/// Which commands rules such as `-@dangerous +info` leave to a user. Pure value.
+/// The commands that ACL rules such as `-@dangerous +info` allow.
 struct CommandRules: Sendable {
-    /// By the name of a command, or of a subcommand as in `client|kill`; empty where there are no rules. Only looked into.
+    /// Whether each command, or subcommand such as `client|kill`, is allowed. Empty if there are no rules. Never
+    /// iterated.
     private var verdicts: [String: Bool] = [:]
 
-    /// Reads rules in order.
+    /// Applies the rules in order, so the last matching rule wins.
     init(_ rules: [String]) {
         guard !rules.isEmpty else { return }
         let named = rules.map { String($0.dropFirst()) }.filter { $0.contains("|") }
@@ -16,7 +17,7 @@ struct CommandRules: Sendable {
         }
     }
 
-    /// Whether a rule without its sign is about a command or subcommand.
+    /// Whether a rule, without its sign, applies to a command or subcommand.
     static func names(_ rule: Substring, _ name: String) -> Bool {
         guard rule.first == "@" else { return rule == name || rule == name.prefix { $0 != "|" } }
         return rule == "@all" || CommandTable.categories(of: name).contains { $0 == rule.dropFirst() }
@@ -25,7 +26,7 @@ struct CommandRules: Sendable {
     /// Whether a command without subcommands may be run.
     func allows(_ name: String) -> Bool { self.verdicts[name] ?? true }
 
-    /// The name of the command or subcommand, if it is refused.
+    /// Returns the name of the command or subcommand if it is refused, and otherwise nil.
     func refused(_ command: Command, _ arguments: Arguments) -> String? {
         guard !self.verdicts.isEmpty else { return nil }
         if command.flags.contains(.container), arguments.count > 1 {

@@ -11,11 +11,11 @@ final class CommandWork: Work {
     private let arguments: Arguments
     private let names: [ObjectName]
     private let mode: Executor.Mode
-    /// Is shown what a read finds.
+    /// The client's watch, which must see the keys that a read finds.
     private let watch: Watch?
     private let done: (Outcome) -> Void
     private var reply = Reply.null
-    /// Runs in the place of the command's handler.
+    /// If set, runs instead of the command's handler.
     private var handler: ((inout Transaction) -> Reply)?
     private var reservation: ReplyReservation
     private var tracked: TrackedCall?
@@ -33,7 +33,7 @@ final class CommandWork: Work {
         self.reservation = ReplyReservation(in: memory)
     }
 
-    /// `done` is called once. With `locks` a read takes them at once.
+    /// Runs a command and calls `done` once. If `locks` is set, a read locks its keys from the start.
     static func run(
         _ command: Command, _ arguments: Arguments, _ names: [ObjectName], watch: Watch? = nil, locks: Bool = false,
         tracked: TrackedCall? = nil, _ service: RedisService, handler: ((inout Transaction) -> Reply)? = nil,
@@ -63,7 +63,7 @@ final class CommandWork: Work {
         case .paused(let pause): return .paused(pause)
         }
         self.tracked?.note(self.command.flags(for: self.arguments), on: self.names, in: transaction)
-        // It may have changed one key before it failed at another.
+        // The command may have changed one key before it failed on another.
         return self.reply.isError && self.mode.contains(.exclusive) && transaction.isChangedByCommand
             ? .abandoned : .done
     }
@@ -81,7 +81,7 @@ final class CommandWork: Work {
 }
 
 extension Result<Reply, ExecutionError> {
-    /// What the client is told.
+    /// The reply for the client.
     var reply: Reply {
         switch self {
         case .success(let reply): reply

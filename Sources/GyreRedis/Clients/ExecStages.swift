@@ -1,30 +1,32 @@
 import GyreData
 
-/// The order in which the commands of an `EXEC` begin that run each by itself.
+/// Orders the commands of an `EXEC` that run individually instead of as one transaction.
 ///
-/// A command that hands something to consumers, such as a push, is in a later stage than all earlier writes of other keys. Everything else is in the
-/// earliest stage that keeps the order of its own key. A stage begins when the one before is over.
+/// A command that makes data available to consumers, such as a push, is in a later stage than all earlier writes of
+/// other keys. Any other command is in the earliest stage that preserves the order on its own key. A stage begins when
+/// the previous one has finished.
 final class ExecStages {
-    /// After so many commands a new stage begins, so that the node has room for them.
+    /// A new stage begins after this many commands, so that the node has room for them.
     private static let commandsMax = 512
 
     private var count = 0
-    /// The `PendingCommand.number` of its first command.
+    /// The `PendingCommand.number` of the first command.
     private(set) var firstNumber: UInt32?
-    /// The commands of each stage that has not begun. Those of the first begin at once.
+    /// The commands of each stage that has not begun. Commands of the first stage start immediately.
     private var stages: [[PendingCommand]] = [[]]
     private var stageOfKey: [UInt64: Int] = [:]
-    /// The stage of the latest command of several keys, which concerns all.
+    /// The earliest stage for new commands. A command with several keys raises it, because it conflicts with all keys.
     private var floor = 0
-    /// The last stage with a write and its key, nil for several; and the last stage with a write of another key. -1 for none.
+    /// The last stage with a write, and the token of its key (nil for several keys). `lastOtherWrite` is the last stage
+    /// with a write of another key. A stage of -1 means none.
     private var lastWrite: (stage: Int, token: UInt64?) = (-1, nil)
     private var lastOtherWrite = -1
     private var current = 0
-    /// Commands of the current stage that are not over.
+    /// The number of unfinished commands in the current stage.
     private var running = 0
-    /// Whether the command that is added next hands something to consumers.
+    /// Whether the next command to be added makes data available to consumers.
     var feedsConsumers = false
-    /// Whether a write has failed for another reason than its arguments. No further stage runs then.
+    /// Whether a write has failed for a reason other than its arguments. If so, no further stage runs.
     var hasFailed = false
     /// Whether stages are being filled or begun.
     var isBusy = true
@@ -32,7 +34,7 @@ final class ExecStages {
     /// Whether every stage has begun.
     var hasBegunAll: Bool { self.current == self.stages.count - 1 }
 
-    /// Gives a command its stage; true where it may begin now.
+    /// Assigns a command to a stage. Returns true if it may start now.
     func add(_ command: PendingCommand) -> Bool {
         let access = command.access
         if self.count == 0 { self.firstNumber = command.number }
@@ -64,13 +66,13 @@ final class ExecStages {
         }
     }
 
-    /// A command of the current stage is over.
+    /// Records that a command of the current stage has finished.
     func noteEnd() { self.running -= 1 }
 
-    /// Whether the current stage is over, and another one follows.
+    /// Whether the current stage has finished and another one follows.
     var isNextDue: Bool { self.running == 0 && !self.hasBegunAll }
 
-    /// The commands of the stage that is due.
+    /// Advances to the next stage and returns its commands.
     func next() -> [PendingCommand] {
         self.current += 1
         self.running = self.stages[self.current].count

@@ -1,7 +1,7 @@
 package import GyreMessages
 package import NIOCore
 
-/// The modifiers of one `ACL SETUSER` that add and remove passwords, in their order. Pure value.
+/// The modifiers of one `ACL SETUSER` that add and remove passwords, in their order.
 ///
 /// Stored passwords are salted and slow to hash. The caller therefore hashes `added` and verifies `removed` on another
 /// thread, and passes the results to `changes`.
@@ -42,7 +42,7 @@ package struct PasswordRules: Sendable {
         self.before + self.edits.compactMap { if case .addHash(let secret) = $0 { secret } else { nil } }
     }
 
-    /// `resetpass`.
+    /// Implements `resetpass`.
     mutating func removeAll() {
         self.removesAll = true
         self.edits = []
@@ -75,7 +75,8 @@ package struct PasswordRules: Sendable {
         return .digest(ByteBuffer(bytes: bytes))
     }
 
-    /// `hashed` has a secret for each of `added`, and `matches` the candidates that each of `removed` has matched.
+    /// Returns the changes to the user's secrets. `hashed` has a secret for each password in `added`. `matches` has the
+    /// candidates that each password in `removed` has matched.
     ///
     /// Removals come first, so that a new password does not displace one that the user keeps.
     func changes(_ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]]) throws(ReplyError) -> [UserChange] {

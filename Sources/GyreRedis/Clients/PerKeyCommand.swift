@@ -3,29 +3,29 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// `MGET`, `MSET`, `DEL` or `EXISTS` by itself. A read, and a write that cannot be one transaction, is one command for each key, side by side, whose
-/// replies are joined.
+/// An `MGET`, `MSET`, `DEL` or `EXISTS` outside of a transaction. A read, or a write that cannot be one transaction,
+/// runs as one concurrent command per key, and the replies are combined.
 final class PerKeyCommand {
     fileprivate let command: Command
     fileprivate let arguments: Arguments
     fileprivate let names: [ObjectName]
-    /// The places among `names` that are run. A key that is named several times is read once, and only its last write counts.
+    /// The indices in `names` to run. A repeated key is read once, and only its last write counts.
     private let parts: [Int]
-    /// How often a read names each key; empty where it names none twice.
+    /// How often a read names each key. Empty if no key is repeated.
     private let counts: [ObjectName: Int]
     private let client: Client
     private let watch: Watch?
-    /// Nil unless tracking has to see its keys.
+    /// Nil unless client tracking has to see the keys.
     fileprivate let tracked: TrackedCall?
     private var replies: [Reply] = []
     private var errors: [ExecutionError] = []
     private var hasWritten = false
-    /// What ends the command, other than a failure of the store.
+    /// An error that ends the command, other than a failure of the store.
     private var refusal: Reply?
-    /// For the values that were read so far.
+    /// The memory for the values read so far.
     private var reservation: Reservation
     private var isExceeding = false
-    /// What a read of several strict keys has found; nil for any other command.
+    /// The versions found by a read of several strict keys. Nil for any other command.
     private var versions: [ObjectName: KeyVersion]?
 
     init(_ command: Command, _ arguments: Arguments, _ names: [ObjectName], _ client: Client) throws {
@@ -41,7 +41,7 @@ final class PerKeyCommand {
         self.counts = repeatsReads ? Dictionary(names.map { ($0, 1) }, uniquingKeysWith: +) : [:]
     }
 
-    /// Whether its reply is the values of its keys.
+    /// Whether the reply consists of the values of the keys.
     fileprivate var listsValues: Bool { self.command.flags.isDisjoint(with: [.write, .headOnly]) }
 
     fileprivate func run(done: @escaping (Reply) -> Void) {
@@ -83,7 +83,7 @@ final class PerKeyCommand {
         Fanout.run(self.parts.count, bringingValues: self.listsValues) { part, fanout in
             self.run(self.parts[part]) { outcome in
                 let bytes = self.keep(outcome, of: part)
-                // What is there already is let go at once; what is on its way is waited for, and let go as well.
+                // Free the results so far. Reads in flight are awaited, and their results are dropped too.
                 if self.refusal != nil || !self.errors.isEmpty {
                     self.release()
                     fanout.stop()
@@ -129,7 +129,7 @@ final class PerKeyCommand {
         }
     }
 
-    /// Returns the bytes that the part has brought.
+    /// Records the outcome of a part, and returns the size of its value.
     private func keep(_ outcome: CommandWork.Outcome, of part: Int) -> Int {
         guard case .success(var reply) = outcome else {
             if case .failure(let error) = outcome { self.errors.append(error) }
@@ -182,7 +182,7 @@ final class PerKeyCommand {
 }
 
 extension Client {
-    /// Gives such a command its place in the pipeline.
+    /// Adds a `PerKeyCommand` to the pipeline.
     func enter(_ split: PerKeyCommand) {
         let command = split.command
         let isBlind = command.flags.contains(.write) && command.plain != nil && split.tracked == nil

@@ -3,27 +3,27 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// What a command touches, to tell which commands of one connection may run at the same time.
+/// The keys that a command accesses, which determine whether commands of one connection may run concurrently.
 struct KeyAccess {
-    /// What it does to a key.
+    /// The kind of access.
     enum Mode {
         case none, read
-        /// Writes without a lock, while the ring stands still.
+        /// Writes without a lock. Used only while the ring is not changing.
         case write
-        /// Replaces several keys, which `PendingCommand.tokens` names.
+        /// Overwrites several keys, which are listed in `PendingCommand.tokens`.
         case writeSeveral
         /// Writes one key, through that key's queue in the executor.
         case queued
         /// Any other write.
         case update
-        /// Sends a message, once all earlier writes are over. No later command waits for it but another message.
+        /// Sends a message after all earlier writes have finished. Only later messages wait for it.
         case publish
     }
 
     var mode: Mode
-    /// The token of its key; nil for several keys or all.
+    /// The token of the key, or nil for several keys or all keys.
     let token: UInt64?
-    /// Whether it is a plain `SET` outside `EXEC`, also where its mode is no longer `write` because the ring changes.
+    /// Whether the command is a plain `SET` outside `EXEC`. This stays true if a ring change alters `mode`.
     var isPlainSet: Bool
 
     /// Touches no key.
@@ -37,7 +37,7 @@ struct KeyAccess {
         self.isPlainSet = mode == .write
     }
 
-    /// No names stand for all.
+    /// An empty `names` means all keys.
     init(_ mode: Mode, _ names: [ObjectName]) {
         self.init(mode, token: names.isOneKey ? names[0].token.rawValue : nil)
     }
@@ -45,22 +45,23 @@ struct KeyAccess {
     var isWrite: Bool { self.isBlindWrite || self.mode == .update || self.mode == .queued }
     var isBlindWrite: Bool { self.mode == .write || self.mode == .writeSeveral }
 
-    /// Whether it has to follow `other`, which came earlier. Writes take effect in order, whatever their keys.
+    /// Whether this command must wait for the earlier command `other`. Writes take effect in order, even on different
+    /// keys.
     ///
-    /// Plain `SET`s are the exception: making them wait, or joining them in a transaction, would slow down bulk loads
-    /// several times.
+    /// Plain `SET`s are the exception: making them wait, or joining them in a transaction, would make bulk loads
+    /// several times slower.
     func follows(_ other: KeyAccess) -> Bool {
         guard self.isWrite, other.isWrite, !(self.isPlainSet && other.isPlainSet) else { return self.concerns(other) }
         return !self.sharesQueue(with: other)
     }
 
-    /// Whether both go through the queue of the same key, which keeps their order.
+    /// Whether both commands go through the queue of the same key, which keeps their order.
     func sharesQueue(with other: KeyAccess) -> Bool {
         self.mode == .queued && other.mode == .queued && self.token == other.token
     }
 
-    /// Whether it has to follow `other` because of their keys. Plain writes of one key stay in order by themselves, as they
-    /// go the same way to the same disk, and so do queued ones.
+    /// Whether this command must wait for `other` because of their keys. Plain writes of one key need not wait, because
+    /// they take the same route to the same disk. Queued writes also stay in order.
     func concerns(_ other: KeyAccess) -> Bool {
         switch (self.mode, other.mode) {
         case (.publish, _): return other.isWrite || other.mode == .publish
@@ -73,73 +74,73 @@ struct KeyAccess {
 }
 
 extension [ObjectName] {
-    /// Whether it names one key, however often.
+    /// Whether the array is not empty and all its elements are the same key.
     var isOneKey: Bool { self.count == 1 || !self.isEmpty && self.allSatisfy { $0 == self[0] } }
 }
 
-/// A command that is not over, or whose reply waits for an earlier one.
+/// A command that has not finished, or whose reply waits for an earlier reply.
 final class PendingCommand {
-    /// What is done when its turn has come.
+    /// How the command is started.
     enum Start {
-        /// The request that a command's row has for these arguments.
+        /// Sends the request that `Command.plain` has returned for these arguments.
         case plain(ClientRequest, Command, Arguments)
         case job(Command.Job)
     }
 
     let access: KeyAccess
-    /// The tokens of its keys if its mode is `writeSeveral`; otherwise empty.
+    /// The tokens of the keys if the mode is `writeSeveral`. Otherwise empty.
     var tokens: Set<UInt64> = []
     let operation: OperationKind
-    /// Its row in the statistics; nil if it only holds a reply or a place in the pipeline.
+    /// The command's row in the statistics, or nil if this entry only holds a reply or a position in the pipeline.
     var row: CommandRow?
-    /// Whether it may wait for an element, as `BLPOP` does. The statistics do not count that as latency.
+    /// Whether the command may wait for an element, as `BLPOP` does. The statistics do not count that wait as latency.
     var isBlocking = false
     /// Nil unless the slow log records commands.
     var slowLogCandidate: SlowLog.Candidate?
-    /// What the client spoke when it asked; it may have changed that since.
+    /// The protocol version when the command arrived. The client may have changed it since.
     let version: ProtocolVersion
-    /// Its place among all commands of the connection.
+    /// The serial number of the command on its connection.
     var number: UInt32 = 0
-    /// How often `WAIT` had come before it.
+    /// The number of `WAIT` commands that preceded this command.
     let waitsBefore: Int
     var request: Reservation
-    /// Values that are likely to be in the reply, or on their way because of it.
+    /// The number of values that the command is expected to return or to read.
     var values = 0
-    /// Bytes of the reply, as far as it is known.
+    /// The size of the reply, if it is known.
     var replyBytes = 0
     var startedAt: Instant
-    /// Nil once it has begun.
+    /// Nil once the command has started.
     var start: Start?
-    /// What its user must still be allowed when it has waited; nil where its job asks by itself.
+    /// The call whose permissions are checked again after a wait. Nil if the job checks them itself.
     var call: Call?
-    /// How it runs in a transaction with other commands; nil if it cannot, or has begun.
+    /// How the command can share a transaction with others. Nil if it cannot, or if it has started.
     var joinable: Joinable?
-    /// How many groups have failed while it was a member.
+    /// The number of groups that have failed while the command was a member.
     var failedGroups: UInt8 = 0
-    /// Whether it is a write that had to wait for another command.
+    /// Whether this is a write that had to wait for another command.
     var isDelayedWrite = false
-    /// Commands that wait until this one is over.
+    /// The commands that wait for this one to finish.
     var followers: [PendingCommand] = []
-    /// What a plain `SET` writes, for reads that come behind it.
+    /// The value of a plain `SET`, which later reads of the key can return.
     var written: ByteBuffer?
-    /// Whether it reads what an earlier `SET` writes, and gets that one's value as its reply.
+    /// Whether this is a read that replies with the value of an earlier `SET` in the pipeline.
     var readsEarlierWrite = false
-    /// Whether its client wants no reply.
+    /// Whether the reply is suppressed.
     var isSilent: Bool
-    /// Whether messages that were held back go out behind it.
+    /// Whether delayed messages are sent after this command's reply.
     var releasesMessages = false
-    /// Commands behind this one that were refused at once.
+    /// The number of commands directly after this one that were shed.
     var refusedBehind = 0
-    /// The `EXEC` that it is a command of, where each runs by itself.
+    /// The `EXEC` to which the command belongs, if its commands run individually.
     var stages: ExecStages?
-    /// Nil while it is not over.
+    /// Nil until the command has finished.
     var reply: Reply?
 
-    /// Whether it is done though its client is gone by its turn: the rest of an `EXEC`, a message, and a write. Some
-    /// clients send writes and close the connection without reading the replies.
+    /// Whether the command runs even if its client disconnects first. This applies to the rest of an `EXEC`, to
+    /// messages and to writes. Some clients send writes and close the connection without reading the replies.
     var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish || self.isDelayedWrite }
 
-    /// Whether it is a write that gains from sharing a transaction with the writes behind it.
+    /// Whether this is a write that benefits from sharing a transaction with the following writes.
     var mayLeadGroup: Bool { self.access.isWrite && !self.access.isPlainSet && self.stages == nil }
 
     init(
@@ -159,17 +160,18 @@ final class PendingCommand {
     }
 }
 
-/// The commands of one connection whose replies are not sent yet, in the order in which they came. A value inside the client.
+/// The commands of one connection whose replies have not been sent, in arrival order.
 ///
-/// A write waits for all earlier writes, and any command waits for earlier ones that change its keys or read what it
-/// changes. Other commands run at the same time. Waiting commands then begin together (`PipelineGroup`).
+/// A write waits for all earlier writes. Any command also waits for earlier commands that change its keys or read what
+/// it changes. Other commands run concurrently. Waiting commands later start together (`PipelineGroup`).
 struct Pipeline {
     private var commands = CircularBuffer<PendingCommand>(initialCapacity: 1)
-    /// By place, what a command touches; nothing once it is over. Apart from the commands, as every new one looks through it.
+    /// The access of each command, or `none` once it has finished. This is a separate array because every new command
+    /// scans it.
     private var accesses = CircularBuffer<KeyAccess>(initialCapacity: 1)
     /// The number of the first command.
     private var head: UInt32 = 0
-    /// How many commands of each kind are not over.
+    /// The number of unfinished commands of each kind.
     private var (reads, writes, updates, queued) = (0, 0, 0, 0)
     /// How many of `writes` belong to an `EXEC`.
     private var execWrites = 0
@@ -189,7 +191,7 @@ struct Pipeline {
     private func place(of command: PendingCommand) -> Int { Int(command.number &- self.head) }
     func contains(_ command: PendingCommand) -> Bool { self.place(of: command) < self.commands.count }
 
-    /// Says what a command touches from now on.
+    /// Replaces the recorded access of a command.
     mutating func touch(_ command: PendingCommand, _ access: KeyAccess) {
         let place = self.place(of: command)
         self.count(self.accesses[offset: place], -1)
@@ -208,7 +210,7 @@ struct Pipeline {
         }
     }
 
-    /// The latest earlier command that must be over before this one may begin.
+    /// Returns the latest earlier command that must finish before `command` may start.
     @inline(__always)
     func blocker(of command: PendingCommand) -> PendingCommand? {
         let place = self.place(of: command)
@@ -220,7 +222,7 @@ struct Pipeline {
 
     @inline(__always)
     private func blocker(of access: KeyAccess, before end: Int) -> PendingCommand? {
-        // For pipelines of one kind, without a look at each.
+        // A fast path that avoids the scan if all commands are of one kind.
         switch access.mode {
         case .none: return nil
         case .read: if self.writes + self.updates + self.queued == 0 { return nil }
@@ -237,7 +239,8 @@ struct Pipeline {
         return nil
     }
 
-    /// Within an `EXEC` only the keys count, because its stages order the writes and may begin a later one first.
+    /// Within an `EXEC`, only key conflicts matter, because its stages order the writes and may start a later one
+    /// first.
     private func blocker(of command: PendingCommand, withinExec places: Range<Int>) -> PendingCommand? {
         let access = command.access
         switch access.mode {
@@ -255,26 +258,26 @@ struct Pipeline {
         return nil
     }
 
-    /// The commands that are not over, with what they touch, in their order.
+    /// The unfinished commands with their accesses, in order.
     var unfinished: some Sequence<(command: PendingCommand, access: KeyAccess)> {
         zip(self.commands, self.accesses).lazy.filter { $0.1.mode != .none }.map { (command: $0.0, access: $0.1) }
     }
 
-    /// Whether a later command changes what this one touches, or has changed it.
+    /// Whether a later command changes, or has changed, a key that `command` accesses.
     func isOvertaken(_ command: PendingCommand) -> Bool {
         self.commands.dropFirst(self.place(of: command) + 1).contains {
             $0.access.mode != .read && command.access.concerns($0.access)
         }
     }
 
-    /// Forgets the first command, which is over.
+    /// Removes the first command, which must have finished.
     mutating func removeFirst() {
         self.count(self.accesses.removeFirst(), -1)
         self.commands.removeFirst(1)
         self.head &+= 1
     }
 
-    /// Forgets all commands; those that have not begun never will.
+    /// Removes all commands. Those that have not started never will.
     mutating func removeAll() {
         for command in self.commands {
             command.start = nil

@@ -2,17 +2,17 @@ import GyreBase
 import GyreData
 import GyreMessages
 
-/// A waiting command as parts of a batch.
+/// A waiting command, expressed as parts of a `Batch`.
 struct Joinable {
     let parts: [Batch.Part]
     let calls: [Call]
-    /// The keys that it declares.
+    /// The keys that the command declares.
     let names: [ObjectName]
-    /// Whether its reply is an array with the replies of its parts.
+    /// Whether the reply is an array of the replies of the parts.
     let isExec: Bool
-    /// Whether it may use keys that it has not declared.
+    /// Whether the command may use keys that it has not declared.
     let hasScript: Bool
-    /// Whether its keys were counted in the statistics of hot keys when it arrived.
+    /// Whether the keys were counted in the hot-key statistics when the command arrived.
     let isCounted: Bool
 }
 
@@ -21,19 +21,19 @@ struct PipelineGroup {
     struct Member {
         let command: PendingCommand
         let joinable: Joinable
-        /// How the command begins by itself, if the group ends without having run it.
+        /// How to start the command on its own if the group ends without having run it.
         let start: PendingCommand.Start
     }
 
-    /// The most keys that the commands may declare together.
+    /// The maximum number of keys that the commands may declare together.
     private static let keysMax = 1_024
     private static let partsMax = 2_048
-    /// The most bytes of their arguments.
+    /// The maximum total size of the commands' arguments.
     private static let bytesMax = 4 << 20
-    /// If more plain `SET`s than this follow one another, they are left out, because they are cheaper by themselves.
+    /// A longer run of plain `SET`s is left out of the group, because they are cheaper individually.
     private static let plainSetsMax = 16
-    /// A command runs by itself once so many of its groups have failed. Otherwise each failing command of a pipeline
-    /// would cost a transaction on the keys of all later ones.
+    /// A command runs on its own after this many of its groups have failed. Otherwise each failing command of a
+    /// pipeline would cost a transaction on the keys of all later ones.
     private static let failedGroupsMax: UInt8 = 3
 
     private(set) var members: [Member] = []
@@ -43,9 +43,9 @@ struct PipelineGroup {
     /// How many plain `SET`s are at the end of `members`.
     private var plainSets = 0
 
-    /// Collects `leader`, which may begin now, and the commands behind it that can begin with it.
+    /// Collects `leader`, which may start now, and the following commands that can start with it.
     init(leader: PendingCommand, in pipeline: Pipeline) {
-        // What the commands touch that are not over and stay outside.
+        // The accesses of the unfinished commands that are not in the group.
         var outside: [KeyAccess] = []
         for (command, access) in pipeline.unfinished {
             if command === leader || !self.members.isEmpty, self.admit(command, access, besides: outside) {
@@ -66,7 +66,7 @@ struct PipelineGroup {
         guard !outside.contains(where: access.concerns) else { return false }
         let tokens = joinable.names.map(\.token.rawValue)
         let new = tokens.count { !self.tokens.contains($0) }
-        // A read of other keys would lock them for nothing.
+        // A read of other keys would lock them needlessly.
         if access.mode == .read, new > 0 || joinable.hasScript { return false }
         guard self.tokens.count + new <= Self.keysMax, self.partCount + joinable.parts.count <= Self.partsMax,
             self.bytes + command.request.bytes <= Self.bytesMax
@@ -102,8 +102,8 @@ struct PipelineGroup {
         return batch
     }
 
-    /// Decides which commands run by themselves, after the transaction has failed without effect. If it has failed at a
-    /// certain part, the other commands may form new groups.
+    /// Decides which commands must run on their own after the transaction has failed without effect. If `failedPart` is
+    /// known, the other commands may form new groups.
     func dissolve(failedPart: Int?) {
         var start = 0
         for member in self.members {
@@ -117,7 +117,7 @@ struct PipelineGroup {
 }
 
 extension Client {
-    /// Begins `leader` together with the commands behind it. False if it should begin by itself.
+    /// Starts `leader` together with the following commands. Returns false if it should start on its own.
     func beginGroup(with leader: PendingCommand) -> Bool {
         guard leader.joinable != nil, leader.access.isWrite else { return false }
         let group = PipelineGroup(leader: leader, in: self.pipeline)
@@ -128,7 +128,7 @@ extension Client {
             let command = member.command
             command.start = nil
             command.startedAt = beganAt
-            // A later write of the same key must not enter that key's queue beside the transaction.
+            // A later write of the same key must not enter that key's queue while the transaction runs.
             if command.access.isWrite { self.pipeline.touch(command, KeyAccess(.update, token: command.access.token)) }
         }
         batch.run { result in
@@ -139,7 +139,7 @@ extension Client {
         return true
     }
 
-    /// The replies of the commands that are over, which are the first ones of the group.
+    /// Returns the replies of the finished commands, which are a prefix of the group.
     private func replies(of group: PipelineGroup, _ result: Result<[Reply], Batch.Refusal>, took: TimeSpan) -> [Reply] {
         switch result {
         case .success(let all):
@@ -166,7 +166,7 @@ extension Client {
     /// Completes the commands that have replies. The others wait again.
     private func end(_ group: PipelineGroup, replies: [Reply]) {
         let left = group.members.dropFirst(replies.count).filter { self.pipeline.contains($0.command) }
-        // They keep the stricter access. Otherwise a new command could overtake one that is waiting for them.
+        // These commands keep the stricter access. Otherwise a new command could overtake one that waits for them.
         for member in left { member.command.start = member.start }
         for (member, reply) in zip(group.members, replies) {
             if member.command.values > 0 { self.pace.note(reply.bytesExpected) }

@@ -2,12 +2,14 @@ import GyreBase
 package import GyreMessages
 package import NIOCore
 
-/// The words of `ACL SETUSER` as grants and rules. One that Gyre cannot keep is refused: accepted and ignored, it would be a hole.
+/// Translates the modifiers of `ACL SETUSER` into grants and rules. A modifier that Gyre cannot enforce is refused,
+/// because ignoring it would be a security hole.
 ///
-/// What they do not name stays as it is, the user's databases too; a user without any gets all of them. What grants can say is kept as
-/// grants alone, which every version knows. Pure value.
+/// Anything that the modifiers do not mention stays unchanged, including the user's databases. A user without any
+/// database gets all of them. Rights that grants can express are stored only as grants, which every version
+/// understands.
 package struct RedisRules {
-    /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is taken for a typing error.
+    /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is treated as a typing error.
     private static let absent = """
         bgrewriteaof bgsave clusterscan commandlog debug failover lastsave lolwut migrate msetex \
         pfdebug pfselftest psync replconf replicaof save shutdown slaveof swapdb sync
@@ -24,15 +26,16 @@ package struct RedisRules {
     private var isEnabled: Bool?
     private let before: UserRights
     private var rules: UserRules
-    /// What the user may do with some database after the words so far.
+    /// The permissions that the user has on at least one database, after the modifiers so far.
     private var permissions: Permissions
     private var granted: Permissions = []
     private var revoked: Permissions = []
     private var namesKeys = false
-    /// `-@all` and the words behind it that are kept as grants alone; nil unless a word took all away, or the user had no grant at all.
+    /// The command modifiers since `-@all` that are stored only as grants. Nil unless a modifier has removed all
+    /// commands or the user had no grants.
     private var fromNothing: [String]?
 
-    /// Reads words in order, for a user that has `rights`, or for a new one.
+    /// Parses the modifiers in order. `rights` is nil for a new user.
     package init(_ words: [ByteBuffer], for rights: UserRights?) throws(ReplyError) {
         self.before = rights ?? UserRights(isEnabled: false)
         self.passwords = PasswordRules(for: self.before.secrets)
@@ -41,7 +44,7 @@ package struct RedisRules {
         guard words.count <= Self.wordsMax else {
             throw ReplyError("ERR ACL SETUSER accepts at most \(Self.wordsMax) modifiers")
         }
-        // As with Redis a new user is off until a word says something else.
+        // As in Redis, a new user is disabled until a modifier enables it.
         if rights == nil { self.isEnabled = false }
         for (index, word) in words.enumerated() {
             do throws(RuleError) {
@@ -51,12 +54,12 @@ package struct RedisRules {
         }
         let hadKeys = !self.before.onDatabases.isEmpty
         if self.permissions.isEmpty {
-            // A user without grants gets no key anyway, and so needs no rule that older nodes would not know.
+            // A user without grants cannot access keys anyway, so omit a rule that older nodes would not understand.
             if self.rules.keys == [] { self.rules.keys = nil }
         } else if self.allowsAllKeys {
             self.rules.keys = nil
         } else if self.rules.keys == nil, !hadKeys {
-            // With Redis a user without a pattern may touch no key.
+            // In Redis, a user without a key pattern may not access any key.
             self.rules.keys = []
         }
     }
@@ -98,7 +101,7 @@ package struct RedisRules {
         case _ where text.utf8.starts(with: "&".utf8):
             self.rules.channels = (self.rules.channels ?? []).filter { $0 != rest(1) } + [rest(1)]
         case _ where ["+", "-"].contains(text.first):
-            // Only ASCII has a case-insensitive comparison that cannot match more than in Redis.
+            // Accept only ASCII, so that the case-insensitive comparison cannot match more than it does in Redis.
             guard word.readableBytesView.allSatisfy({ $0 < 128 }) else { throw Self.unknownCommand }
             try self.read(command: text)
         case _ where text.utf8.first.map({ "><#!".utf8.contains($0) }) == true: try self.passwords.read(word)
@@ -106,7 +109,7 @@ package struct RedisRules {
         }
     }
 
-    /// Why a word is refused that is not a modifier, or is one that Gyre cannot enforce.
+    /// Returns the error for an unknown modifier, or for one that Gyre cannot enforce.
     private static func unsupported(_ text: String) -> RuleError {
         if text == "nopass" {
             return RuleError("a user cannot accept every password; set one with >password")
@@ -125,7 +128,7 @@ package struct RedisRules {
                 + "+command|argument +@category -@category")
     }
 
-    /// The first pattern narrows a user that has all keys.
+    /// Adds a key pattern. For a user with access to all keys, the first pattern restricts that access.
     private mutating func add(_ key: UserRules.KeyPattern) throws(RuleError) {
         defer { self.namesKeys = true }
         guard key != .init(Self.star) else {
@@ -161,18 +164,18 @@ package struct RedisRules {
         // so denies the whole command. It would also ignore a denial, and so allow too much.
         guard isKnown, name.last != "|", name.count(where: { $0 == "|" }) <= 1 else { throw Self.unknownCommand }
         if allows { self.makeRoom(for: commands) }
-        // To allow something is to say nothing as long as nothing is refused.
+        // A rule that allows a command is needed only if some command is denied.
         if !allows || !self.rules.commands.isEmpty { self.append(rule) }
     }
 
-    /// Grants what commands need, and refuses the other commands that these grants would bring.
+    /// Grants the permissions that `commands` need, and denies the other commands that these grants would allow.
     private mutating func makeRoom(for commands: [Command]) {
         var needed = commands.reduce(into: Permissions()) { $0.formUnion($1.permissions ?? []) }
-        // Messages, `SCRIPT` and `CONFIG` need some grant, too.
+        // Pub/sub, `SCRIPT`, `FUNCTION` and `CONFIG` also need at least one grant.
         let needsAny = commands.contains { $0.isOfChannels || ["script", "function", "config"].contains($0.name) }
         if needed.isEmpty, self.permissions.isEmpty, needsAny { needed = .read }
         needed.subtract(self.permissions)
-        // Whoever begins with nothing and names commands means no others.
+        // If the user started with no rights, only the commands that are named are allowed.
         if let words = self.fromNothing, self.rules.commands.first != "-@all" {
             self.rules.commands = words + self.rules.commands
         }
@@ -204,9 +207,9 @@ package struct RedisRules {
         self.revoked.formUnion(permissions)
     }
 
-    // MARK: - What follows
+    // MARK: - Results
 
-    /// What makes the user as the words say; see `PasswordRules.changes` for the arguments.
+    /// Returns the changes that apply the modifiers to the user. See `PasswordRules.changes` for the arguments.
     package func changes(_ stored: [StoredSecret], matches: [ByteBuffer: [StoredSecret]] = [:]) throws(ReplyError)
         -> [UserChange]
     {
@@ -252,7 +255,7 @@ package struct RedisRules {
 }
 
 extension UserRights {
-    /// What the user may do with the keys of one database at least.
+    /// The permissions that the user has on the keys of at least one database.
     fileprivate var onDatabases: Permissions {
         Database.buckets.reduce(into: Permissions()) { $0.formUnion(self.permissions(on: $1)) }.subtracting(.admin)
     }

@@ -3,9 +3,9 @@ import GyreData
 /// The memory for the reply of one command, from when the command has run until the reply is handed to its client.
 struct ReplyReservation: ~Copyable {
     enum Outcome {
-        /// The reply has its memory.
+        /// The memory for the reply is reserved.
         case kept(Reply)
-        /// There is no room for a reply of so many bytes, and the command has changed nothing.
+        /// There is no room for a reply of `bytes`, and the command has changed nothing.
         case refused(Reply, bytes: Int)
         /// The work has to pause, and runs the command again afterwards.
         case paused((Execution) -> Void)
@@ -19,7 +19,7 @@ struct ReplyReservation: ~Copyable {
         self.reservation = Reservation(in: memory)
     }
 
-    /// Takes room ahead of the command; false if there is none.
+    /// Reserves memory before the command runs. Returns false if there is no room.
     mutating func reserve(_ bytes: Int) -> Bool { self.reservation.grow(by: bytes) }
 
     mutating func release() { self.reservation.bytes = 0 }

@@ -1,8 +1,8 @@
 import NIOCore
 
-/// Why a modifier of `ACL SETUSER` is refused. Pure value.
+/// Why a modifier of `ACL SETUSER` is refused.
 struct RuleError: Error {
-    /// The most bytes of a modifier that an error repeats.
+    /// The maximum number of bytes of a modifier that an error quotes.
     private static let shownBytesMax = 64
 
     private let reason: String

@@ -2,11 +2,12 @@ import GyreBase
 import GyreData
 import GyreMessages
 
-/// An `EXEC` without `WATCH` that is too large for one transaction. Libraries wrap whole pipelines in `MULTI`, so it runs as several, in order.
+/// An `EXEC` without `WATCH` that is too large for one transaction. Libraries wrap whole pipelines in `MULTI`, so it
+/// runs as several consecutive transactions instead of failing.
 final class SplitExec {
-    /// The most commands of one part, which keeps its locks short.
+    /// The maximum number of commands in one part, so that locks are held only briefly.
     private static let commandsMax = 2_048
-    /// A part for which the node has no room is tried again after this pause, so many times.
+    /// The pause before a part is retried when the node is overloaded, and the maximum number of retries.
     private static let (pause, triesMax) = (TimeSpan.milliseconds(50), 200)
 
     private let whole: Batch
@@ -26,7 +27,7 @@ final class SplitExec {
         self.reservation = Reservation(in: service.memory)
     }
 
-    /// Runs a batch, and where that is too large and may be split, its parts.
+    /// Runs a batch. If it is too large and may be split, runs it in parts.
     static func run(_ batch: Batch, _ service: RedisService, done: @escaping (Result<[Reply], Batch.Refusal>) -> Void) {
         batch.run { result in
             guard case .failure(let refusal) = result, refusal.cause == .tooLarge, batch.watch == nil,
@@ -71,7 +72,7 @@ final class SplitExec {
 }
 
 extension Reply {
-    /// That of a command in an `EXEC` that is more than one transaction.
+    /// The reply to a command that was skipped because an earlier part of a split `EXEC` failed.
     static let earlierWriteFailed = Reply.error(
         "UNAVAILABLE an earlier write of this transaction failed; this command was not run")
 }

@@ -4,18 +4,18 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// What was there under the keys that a client watches. Filled in by the reads that `WATCH` causes, while its client goes on.
+/// The versions of the keys that a client watches. The reads that `WATCH` starts record them asynchronously.
 final class Watch {
     private let all: Watches
     private(set) var names: Set<ObjectName> = []
     fileprivate var versions: [ObjectName: KeyVersion] = [:]
     /// Whether a `WATCH` was refused, or a key is known to have changed. `EXEC` must not run then.
     var isBroken = false
-    /// Whether it stands for one that was let go, since it was open for too long.
+    /// Whether this is a placeholder for a watch that was discarded because it was open for too long.
     var isExpired = false
-    /// How many reads are under way that check whether it has missed a write. `EXEC` must not run meanwhile.
+    /// The number of reads in flight that check for a missed write. `EXEC` must not run until they finish.
     fileprivate var doubts = 0
-    /// What it takes in memory.
+    /// The memory used by the watch.
     private(set) var keptBytes = 0
 
     init(_ all: Watches) {
@@ -40,18 +40,21 @@ final class Watch {
         return kept
     }
 
-    /// `WATCH` or a later read has found these keys. All must find the same: reads of a pipeline run side by side, and reads without a lock may go
-    /// back in time, so the watched value can be there at `EXEC` although the client has read another one.
+    /// Records the keys that `WATCH` or a later read has found, and breaks the watch if the reads disagree.
+    ///
+    /// The reads of a pipeline run concurrently, and a read without a lock may return an older value. The watched value
+    /// could therefore be current at `EXEC` although the client has read a different one.
     func observe(_ keys: [KeyState]) {
         for key in keys where self.names.contains(key.name) {
             let earlier = self.versions[key.name] ?? key.version
-            // A value may have lost a sibling, whereas a tombstone may have been collected.
+            // Any difference counts for an existing value, which may have lost a sibling. A tombstone may just have
+            // been collected.
             if key.isChanged(since: earlier) || key.stamp != nil && key.version != earlier { self.isBroken = true }
             self.versions[key.name] = earlier
         }
     }
 
-    /// Whether one of the watched keys, which are all in the transaction, is not known to be as it was.
+    /// Whether any watched key may have changed. All watched keys must be in the transaction.
     func isChanged(in transaction: borrowing Transaction) -> Bool {
         if self.isBroken || self.doubts > 0 { return true }
         for name in self.names {
@@ -68,7 +71,8 @@ final class Watches {
 
     fileprivate var open: [ObjectIdentifier: Entry] = [:]
 
-    /// These tombstones are about to go. One that a watch has not seen is the last sign that its missing key was set and deleted again.
+    /// Checks the watches against tombstones that are about to be collected. A tombstone that a watch has not seen is
+    /// the only evidence that its missing key was set and deleted again.
     func onCollecting(_ marks: [TombstoneMark], in service: RedisService) {
         guard !self.open.isEmpty else { return }
         let digests = Dictionary(marks.map { ($0.token, $0.digest) }) { first, _ in first }
@@ -90,8 +94,8 @@ final class Watches {
         self.check(doubted, in: service)
     }
 
-    /// The digest of a strict key includes its ballot, which a watch does not know. So the tombstone is read before the
-    /// round removes it.
+    /// Reads the tombstones of strict keys before the round removes them. Their digests cannot be compared, because
+    /// they include a ballot, which a watch does not know.
     private func check(_ doubted: [ObjectName: [Watch]], in service: RedisService) {
         for watch in doubted.values.joined() { watch.doubts += 1 }
         let names = doubted.keys.sorted()

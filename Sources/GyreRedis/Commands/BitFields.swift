@@ -14,14 +14,14 @@ enum BitFields {
         },
     ]
 
-    /// Where an integer lies, and what it can hold.
+    /// The position and the value range of one integer in the string.
     private struct Field {
         let bytes: Range<Int>
         let values: ClosedRange<Int128>
-        /// How many bits of its last byte lie behind it.
+        /// The number of bits in the field's last byte that follow the field.
         private let shift: Int
 
-        /// Reads a type such as `u8`, and an offset in bits or after `#` in widths.
+        /// Parses a type such as `u8`, and an offset. The offset is in bits, or in field widths if it begins with `#`.
         init(_ arguments: Arguments, at index: Int) throws(ReplyError) {
             let (type, offset) = (arguments.shown(index, 4), arguments.shown(index + 1, 24))
             let (isSigned, isScaled) = (type.first == "i", offset.first == "#")
@@ -46,7 +46,7 @@ enum BitFields {
             ((number - self.values.lowerBound) & self.mask) + self.values.lowerBound
         }
 
-        /// Its bytes as one number, with the bits of its neighbours.
+        /// Returns the bytes that contain the field as one number, including the adjacent bits.
         func window(of key: KeyState) throws -> Int128 {
             try self.bytes.reduce(0) { $0 << 8 | Int128(try Bits.byte(at: $1, of: key)) }
         }
@@ -67,7 +67,7 @@ enum BitFields {
         let adds: Bool
         let overflow: Keyword
 
-        /// Nil where it fails.
+        /// Returns the new value, or nil if it overflows under `OVERFLOW FAIL`.
         func result(_ old: Int128, _ operand: Int64) -> Int128? {
             let values = self.field.values
             // As in Redis, a negative value for an unsigned field is too large, not too small.
@@ -104,7 +104,7 @@ enum BitFields {
 
     private static func run(_ steps: [Step], in transaction: inout Transaction) throws -> Reply {
         let length = try transaction.key.stringLength()
-        // The string grows first, so that no step is done if it would be too long.
+        // Grow the string first, so that no step takes effect if it would become too long.
         if let end = steps.filter({ $0.operand != nil }).map(\.field.bytes.upperBound).max(), end > length {
             try transaction.key.write(ByteBuffer(), at: Int64(end))
         }

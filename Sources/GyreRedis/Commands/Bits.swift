@@ -28,7 +28,7 @@ enum Bits {
             "bitop", arity: -4, [.write, .denyOOM], keys: Command.Keys(first: 2, last: -1, step: 1), run: Self.combine),
     ]
 
-    /// Commands that scan a string read so many bytes at a time, so that a large one is not copied as a whole.
+    /// Commands that scan a string read this many bytes at a time, so that a large string is not copied in full.
     private static let pieceBytes = PagedString.pageBytes
 
     static let badOffset = ReplyError("ERR bit offset is not an integer or out of range")
@@ -42,7 +42,7 @@ enum Bits {
         try key.substring(place..<place + 1).readableBytesView.first ?? 0
     }
 
-    /// The bits of the string that `[start [end [BYTE|BIT]]]` means.
+    /// Parses `[start [end [BYTE|BIT]]]` into a range of bits in the string.
     private static func span(_ arguments: Arguments, from index: Int, of key: KeyState) throws -> Range<Int> {
         guard arguments.count <= index + 3 else { throw ReplyError.syntax }
         let from = arguments.count > index ? try arguments.integer(index) : 0
@@ -72,7 +72,7 @@ enum Bits {
                 }
             }
         }
-        // Without an end, zeros follow the string.
+        // If no end is given, the string counts as padded with zeros.
         let isPadded = bit == 0 && arguments.count < 5 && !range.isEmpty
         return .count(range.contains(place) || isPadded ? place : -1)
     }
@@ -83,7 +83,7 @@ enum Bits {
         guard operation != "NOT" || transaction.count == 2 else {
             throw ReplyError("ERR BITOP NOT must be called with a single source key.")
         }
-        // A key is gone through once, however often it is named.
+        // Each key is processed once, even if it is named several times.
         var sources: [ObjectName: (string: ByteBuffer, times: Int)] = [:]
         for key in 1..<transaction.count {
             let string = try sources[transaction[key].name]?.string ?? transaction[key].string() ?? ByteBuffer()

@@ -6,15 +6,14 @@ package import NIOCore
 
 /// One row of the command table: the only place that knows a command's name, arity, flags, keys and handler.
 package final class Command: Sendable {
-    /// What a command is like. The first ones are those that `COMMAND` shows.
+    /// The properties of a command. `COMMAND` shows those of the first group.
     package struct Flags: OptionSet, Sendable {
         package let rawValue: UInt32
-        /// Wraps the bits.
         package init(rawValue: UInt32) { self.rawValue = rawValue }
 
         static let write = Flags(rawValue: 1 << 0)
         static let readOnly = Flags(rawValue: 1 << 1)
-        /// It may add data, so a full disk refuses it.
+        /// The command may add data, so a full disk refuses it.
         static let denyOOM = Flags(rawValue: 1 << 2)
         static let pubSub = Flags(rawValue: 1 << 3)
         static let noScript = Flags(rawValue: 1 << 4)
@@ -23,79 +22,81 @@ package final class Command: Sendable {
         static let stale = Flags(rawValue: 1 << 7)
         static let fast = Flags(rawValue: 1 << 8)
         static let noAuth = Flags(rawValue: 1 << 9)
-        /// It needs no data.
+        /// The command needs no stored data.
         static let anytime: Flags = [.loading, .stale]
 
-        /// A write that shows nothing of what was there, and so needs no permission to read.
+        /// A write that reveals nothing about the old value, and therefore needs no read permission.
         static let blind = Flags(rawValue: 1 << 10)
-        /// It goes through all keys of the database.
+        /// The command iterates over all keys of the database.
         static let walks = Flags(rawValue: 1 << 11)
-        /// And of all others.
+        /// The command affects all databases.
         static let allDatabases = Flags(rawValue: 1 << 12)
-        /// What it finds in its key decides which others it reads (`Transaction.missing`).
+        /// The value of the command's key determines which other keys it reads (`Transaction.missing`).
         static let readsAnyKey = Flags(rawValue: 1 << 24)
-        /// It does not look at values.
+        /// The command does not read values.
         static let headOnly = Flags(rawValue: 1 << 13)
-        /// It may hand something to a consumer, who then looks for what was written before it.
+        /// The command may make data available to a consumer, which then expects to see the earlier writes.
         static let feedsConsumers = Flags(rawValue: 1 << 14)
-        /// It counts as a delete in metrics.
+        /// The command counts as a delete in metrics.
         static let deletes = Flags(rawValue: 1 << 15)
-        /// After `MULTI` it runs at once.
+        /// After `MULTI`, the command runs immediately instead of being queued.
         static let notQueued = Flags(rawValue: 1 << 16)
-        /// After `MULTI` it is refused.
+        /// The command is refused after `MULTI`.
         static let noMulti = Flags(rawValue: 1 << 17)
-        /// It touches keys that no lock covers, so it is refused after `WATCH`.
+        /// The command accesses keys that no lock covers, so it is refused after `WATCH`.
         static let notIsolated = Flags(rawValue: 1 << 18)
-        /// A subscriber that speaks RESP2 may send it.
+        /// A subscribed RESP2 client may send the command.
         static let whileSubscribed = Flags(rawValue: 1 << 19)
-        /// By itself it is one command for each key, and their replies are joined.
+        /// Outside of a transaction, the command may run once for each key, and the replies are combined.
         static let perKey = Flags(rawValue: 1 << 20)
-        /// Its first argument is a subcommand.
+        /// The first argument is a subcommand.
         static let container = Flags(rawValue: 1 << 21)
-        /// It concerns all users, so it needs `admin`.
+        /// The command affects all users, so it needs `admin`.
         static let admin = Flags(rawValue: 1 << 22)
-        /// It is about no key, and needs any grant on a database.
+        /// The command has no keys, but needs at least one grant on a database.
         static let needsGrant = Flags(rawValue: 1 << 23)
-        /// It stores an argument as the value of a key, so `argumentBytesMax` does not apply.
+        /// The command stores an argument as the value of a key, so `argumentBytesMax` does not apply.
         static let storesArgument = Flags(rawValue: 1 << 25)
     }
 
     /// The longest argument, other than the value of a key. Messages and list elements must fit into smaller frames.
     private static let argumentBytesMax = 16 << 20
-    /// The most keys or channels of a command that cannot run key by key. Each takes far more memory than its name.
+    /// The maximum number of keys or channels for a command that cannot run key by key. Each needs far more memory than
+    /// its name.
     private static let namesMax = 65_536
 
-    /// Checks its arguments, and then reads and changes the keys of its command. It is the same alone, in `MULTI` and in a script.
+    /// Checks the arguments, and then reads and changes the command's keys. The same handler runs standalone, in
+    /// `MULTI` and in a script.
     typealias DataHandler = @Sendable (Arguments, inout Transaction) throws -> Reply
-    /// Work that begins when it is the command's turn in its pipeline, and hands over the reply.
+    /// Work that starts when it is the command's turn in the pipeline, and passes the reply to `done`.
     typealias Job = (_ done: @escaping (Reply) -> Void) -> Void
 
     enum Handler: Sendable {
         case data(DataHandler)
-        /// It is about the connection. Nil where it has seen to its replies by itself.
+        /// Operates on the connection. The handler returns nil if it sends its replies itself.
         case client(@Sendable (Arguments, Client) throws -> Reply?)
-        /// It asks the node something that is no transaction.
+        /// Sends its own requests to the node, outside of a transaction.
         case server(@Sendable (Arguments, Client) throws -> Job)
-        /// A handler that pauses.
+        /// Runs a script, which pauses the execution.
         case script(Script.Kind)
-        /// Its message goes out after the writes before it.
+        /// Publishes a message after the preceding writes have finished.
         case publish
     }
 
     /// In lower case.
     package let name: String
-    /// How many arguments it takes, its name included; at least as many when negative.
+    /// The number of arguments, including the name. A negative value -n means at least n.
     let arity: Int
     let flags: Flags
     let keys: Keys
     let handler: Handler
-    /// The one request without a lock that does the same as the handler, where these arguments allow one.
+    /// Returns a single request without a lock that is equivalent to the handler, if the arguments allow one.
     let plain: (@Sendable (Arguments, ObjectName, Client) throws -> ClientRequest?)?
-    /// Where arguments decide about flags: changes those of the row.
+    /// Adjusts `flags` for commands whose flags depend on their arguments.
     private let refine: (@Sendable (Arguments, inout Flags) -> Void)?
     /// The subcommands that have their own rows in the statistics.
     let countedSubcommands: [Keyword]
-    /// Its row in the statistics. Only the initializer of `CommandTable.all` writes it, which precedes every lookup.
+    /// The command's row in the statistics. Only the initializer of `CommandTable.all` writes it, before any lookup.
     nonisolated(unsafe) package internal(set) var row = CommandRow(index: 0)
 
     init(
@@ -110,12 +111,12 @@ package final class Command: Sendable {
         self.countedSubcommands = CommandRow.subcommands(of: name).map { Keyword(ByteBuffer(substring: $0)) }
     }
 
-    /// A command about data, whose key is its first argument unless `keys` says otherwise.
+    /// Creates a data command. Its key is the first argument unless `keys` says otherwise.
     convenience init(_ name: String, arity: Int, _ flags: Flags, keys: Keys = .first, run: @escaping DataHandler) {
         self.init(name, arity: arity, flags, keys: keys, handler: .data(run))
     }
 
-    /// A command about the connection.
+    /// Creates a command that operates on the connection.
     static func client(
         _ name: String, arity: Int, _ flags: Flags, keys: Keys = .none,
         run: @escaping @Sendable (Arguments, Client) throws -> Reply?
@@ -123,7 +124,7 @@ package final class Command: Sendable {
         Command(name, arity: arity, flags, keys: keys, handler: .client(run))
     }
 
-    /// A command that asks the node by itself.
+    /// Creates a command that sends its own requests to the node.
     static func server(
         _ name: String, arity: Int, _ flags: Flags, keys: Keys = .none,
         run: @escaping @Sendable (Arguments, Client) throws -> Job
@@ -131,13 +132,13 @@ package final class Command: Sendable {
         Command(name, arity: arity, flags.union(.notIsolated), keys: keys, handler: .server(run))
     }
 
-    // MARK: - What follows from the row
+    // MARK: - Derived properties
 
-    /// Whether that many arguments may be right.
+    /// Whether the arity allows `count` arguments.
     func accepts(_ count: Int) -> Bool { self.arity < 0 ? count >= -self.arity : count == self.arity }
 
-    /// Refuses an argument that the parser accepts only because it might have been the value of a key, and too many keys
-    /// or channels.
+    /// Refuses too many keys or channels, and arguments that are too long. The parser accepts such an argument because
+    /// it cannot tell whether it is the value of a key.
     func checkLengths(of arguments: Arguments) throws(ReplyError) {
         if arguments.count > Self.namesMax, !self.flags.contains(.perKey) {
             let count = self.flags.contains(.pubSub) ? arguments.count - 1 : self.keys.positions(in: arguments).count
@@ -158,13 +159,13 @@ package final class Command: Sendable {
         return flags
     }
 
-    /// Whether it waits for `EXEC` when it comes after `MULTI`.
+    /// Whether the command is queued for `EXEC` after `MULTI`.
     package var isQueued: Bool { !self.flags.contains(.notQueued) }
-    /// Whether it is `FLUSHDB` or `FLUSHALL`.
+    /// Whether this is `FLUSHDB` or `FLUSHALL`.
     package var isFlush: Bool { self.flags.isSuperset(of: [.write, .walks]) }
-    /// What a client must be allowed on its database; nil for a command that is about no key.
+    /// The permissions that a client needs on its database, or nil if the command has no keys.
     package var permissions: Permissions? { self.permissions(self.flags) }
-    /// The same with these arguments.
+    /// Like `permissions`, but for specific arguments.
     package func permissions(for arguments: Arguments) -> Permissions? { self.permissions(self.flags(for: arguments)) }
 
     private func permissions(_ flags: Flags) -> Permissions? {
@@ -174,7 +175,7 @@ package final class Command: Sendable {
         return self.keys.isNone ? nil : .read
     }
 
-    /// What a client needs for these arguments, where `database` is the bucket that it has chosen.
+    /// Returns the access that a client needs for these arguments. `database` is the client's selected bucket.
     package func needs(_ arguments: Arguments, database: ByteBuffer) -> [AccessNeed] {
         let flags = self.flags(for: arguments)
         guard let permissions = self.permissions(flags) else {
@@ -183,7 +184,7 @@ package final class Command: Sendable {
         if flags.contains(.allDatabases) { return Database.buckets.map { .bucket(permissions, $0) } }
         guard self.keys.bucket != nil, self.accepts(arguments.count) else { return [.bucket(permissions, database)] }
         let buckets = self.places(arguments, database: database).map(\.bucket)
-        // Of another database than its first key's a command only writes.
+        // In any database other than the first key's, a command needs only write access.
         return [.bucket(permissions, buckets[0])] + buckets.filter { $0 != buckets[0] }.map { .bucket(.write, $0) }
     }
 
@@ -200,7 +201,7 @@ package final class Command: Sendable {
         self.accepts(arguments.count) ? self.keys.positions(in: arguments).map { arguments[$0] } : []
     }
 
-    /// The objects that these arguments name, where `database` is the bucket that the client has chosen.
+    /// Returns the objects that these arguments name. `database` is the client's selected bucket.
     func names(_ arguments: Arguments, in database: ByteBuffer) throws -> [ObjectName] {
         if self.keys.isFirstAlone { return [try Database.name(database, arguments[1])] }
         return try self.keys.slots(in: arguments).map { position in
@@ -208,7 +209,8 @@ package final class Command: Sendable {
         }
     }
 
-    /// Runs a data handler on `names`, which the transaction has read. With `allowsOOM` a full disk takes even what adds data.
+    /// Runs a data handler on `names`, which the transaction has read. If `allowsOOM` is set, a full disk accepts the
+    /// command even if it adds data.
     func apply(
         _ arguments: Arguments, on names: [ObjectName], in transaction: inout Transaction, allowsOOM: Bool = false
     ) -> Reply {
@@ -217,7 +219,8 @@ package final class Command: Sendable {
         if !allowsOOM, self.flags.contains(.denyOOM), self.flags(for: arguments).isSuperset(of: [.write, .denyOOM]) {
             transaction.noteAddition()
         }
-        // A command that passes the limit fails by itself, so that others of the same write can still take something out.
+        // A command that exceeds the size limit fails alone, so that other commands in the same write can still remove
+        // data.
         let mayPassLimit =
             !names.isEmpty && self.flags.contains(transaction.key.kind == .stream ? .write : .denyOOM)
             && transaction.key.bytes + arguments.keptBytes
@@ -238,17 +241,19 @@ package final class Command: Sendable {
 extension Command {
     /// Where the keys of a command are among its arguments.
     struct Keys: Sendable {
-        /// The first, the last (negative from the end), and the step from one to the next; 0 for none.
+        /// The positions of the first and last key, and the step between keys. A negative `last` counts from the end.
+        /// All are 0 if there are no fixed keys.
         var first = 0
         var last = 0
         var step = 0
-        /// The argument that says how many further keys follow it.
+        /// The position of an argument that gives the number of keys that follow it.
         var countAt: Int?
-        /// The positions of further keys, where options decide about them.
+        /// Returns the positions of additional keys that depend on options.
         var found: (@Sendable (Arguments) -> [Int])?
-        /// The bucket of the key at a position, where that may not be the client's database.
+        /// Returns the bucket of the key at a position, if it can differ from the client's database.
         var bucket: (@Sendable (Arguments, _ position: Int) throws -> ByteBuffer?)?
-        /// Whether the only key is meant twice: `bucket` is asked for the position 0 too.
+        /// Whether the single key names an object in two buckets, as in `MOVE`. `bucket` is then also called for
+        /// position 0.
         var isInTwoBuckets = false
 
         static let none = Keys()
@@ -257,7 +262,7 @@ extension Command {
         static let all = Keys(first: 1, last: -1, step: 1)
         static let allButLast = Keys(first: 1, last: -2, step: 1)
         static let pairs = Keys(first: 1, last: -1, step: 2)
-        /// A destination, and counted sources.
+        /// A destination key, followed by a count and that many source keys.
         static let firstAndCounted = Keys(first: 1, last: 1, step: 1, countAt: 2)
 
         static func at(_ range: ClosedRange<Int>) -> Keys {
@@ -265,7 +270,7 @@ extension Command {
         }
         static func counted(at position: Int) -> Keys { Keys(countAt: position) }
 
-        /// The first, and one that an option may name. Where the options are wrong, the handler says so.
+        /// The first argument, and a second key that an option may name. The handler reports invalid options.
         static func first(and other: @escaping @Sendable (Arguments) throws -> Int?) -> Keys {
             Keys(first: 1, last: 1, step: 1, found: { arguments in (try? other(arguments)).map { [$0] } ?? [] })
         }
@@ -280,16 +285,17 @@ extension Command {
         var isNone: Bool { self.first == 0 && !self.isMovable }
         var isFirstAlone: Bool { self.first == 1 && self.last == 1 && !self.isMovable && self.bucket == nil }
 
-        /// How many keys the argument at `countAt` announces; nil where that is no number, or more than there are.
+        /// Returns the key count at `countAt`, or nil if it is not a number or exceeds the remaining arguments.
         func counted(in arguments: Arguments) -> Int? {
             guard let position = self.countAt, let count = try? arguments.integer(position) else { return nil }
             return (0..<Int64(arguments.count - position)).contains(count) ? Int(count) : nil
         }
 
-        /// A position for each object.
+        /// Returns one position for each object that the command names. See `isInTwoBuckets`.
         func slots(in arguments: Arguments) -> [Int] { self.isInTwoBuckets ? [1, 0] : self.positions(in: arguments) }
 
-        /// Keys whose count is wrong are left out: the handler says what is wrong with it.
+        /// Returns the positions of the keys. If the key count is invalid, those keys are omitted and the handler
+        /// reports it.
         func positions(in arguments: Arguments) -> [Int] {
             let last = self.last < 0 ? arguments.count + self.last : min(self.last, arguments.count - 1)
             let fixed = self.first == 0 ? [] : Array(stride(from: self.first, through: last, by: self.step))
@@ -302,14 +308,13 @@ extension Command {
 
 /// The databases of Redis clients, which are buckets.
 package enum Database {
-    /// How many there are.
     package static let count = 16
-    /// By database.
+    /// The bucket of each database, indexed by its number.
     package static let buckets = (0..<Self.count).map { ByteBuffer(string: $0 == 0 ? "redis" : "redis:\($0)") }
-    /// What grants on all of them name, and where the rules of users hold.
+    /// The scopes that together cover all databases. The rules of users apply within them.
     static let scopes = ["redis", "redis:*"].compactMap { BucketScope(text: $0) }
 
-    /// The object of a key.
+    /// Returns the object name of a key, or throws if the bucket or the key has an invalid length.
     static func name(_ bucket: ByteBuffer, _ key: ByteBuffer) throws(ReplyError) -> ObjectName {
         do throws(ObjectNameError) { return try ObjectName(bucket: bucket, key: key) } catch {
             switch error {

@@ -1,7 +1,7 @@
 import GyreMessages
 import NIOCore
 
-/// Every command there is. Each family is a file beside this one.
+/// The table of all commands. Each family of commands is defined in a file in this directory.
 package enum CommandTable {
     /// The families, under the names of Redis's ACL categories.
     private static let families: [(category: String?, commands: [Command])] = [
@@ -16,17 +16,15 @@ package enum CommandTable {
         (nil, Server.commands + SentinelCommands.commands + [Monitors.command]), ("gyre", SiblingCommands.commands),
     ]
 
-    /// All rows.
     package static let all = CommandRow.assign(to: Self.families.flatMap(\.commands))
     private static let byName = Dictionary(
         uniqueKeysWithValues: Self.all.map { (Keyword(ByteBuffer(string: $0.name)), $0) })
 
-    /// The command of that name.
     package static func find(_ name: Keyword) -> Command? { self.byName[name] }
 
     // MARK: - Categories
 
-    /// The categories that do not follow from a row, as Redis has them.
+    /// The Redis ACL categories that cannot be derived from a command's family and flags.
     private static let further: [(category: String, names: [Substring])] = {
         let admin =
             "acl config slowlog latency module monitor role client|kill client|list client|unblock client|no-evict"
@@ -35,24 +33,24 @@ package enum CommandTable {
             + ["set", "sortedset", "list", "dangerous"].map { ($0, ["sort", "sort_ro"]) }
     }()
 
-    /// The subcommands whose categories are not those of their commands.
+    /// The subcommands whose categories differ from those of their parent commands.
     package static let subcommands = [
         "acl|cat", "acl|genpass", "acl|whoami", "client|kill", "client|list", "client|no-evict", "client|unblock",
         "function|load", "function|delete", "function|flush", "function|restore",
     ]
 
-    /// All that rules may name.
+    /// All categories that ACL rules may name.
     package static let categoryNames =
         ["read", "write"] + Self.families.compactMap(\.category)
         + ["admin", "dangerous", "fast", "slow", "blocking"]
 
-    /// Only looked into.
+    /// The categories of each command. The dictionary is never iterated.
     private static let categoriesByName: [String: [String]] = {
         var all: [String: [String]] = [:]
         for (family, commands) in Self.families {
             for command in commands {
                 let flags = command.flags
-                // What a script does is asked for call by call.
+                // A script is not in `@read`, because each command that it calls is checked separately.
                 let reads = flags.contains(.readOnly) && family != "scripting"
                 for name in [command.name] + Self.subcommands.filter({ $0.hasPrefix("\(command.name)|") }) {
                     let words = Arguments(name.split(separator: "|").map { ByteBuffer(substring: $0) })
@@ -68,7 +66,7 @@ package enum CommandTable {
         return all
     }()
 
-    /// Those of a command, or of a subcommand as in `client|kill`.
+    /// Returns the categories of a command, or of a subcommand such as `client|kill`.
     package static func categories(of name: String) -> [String] {
         self.categoriesByName[name] ?? self.categoriesByName[String(name.prefix { $0 != "|" })] ?? []
     }
@@ -140,7 +138,7 @@ package enum CommandTable {
         (.blocking, "blocking"), (.loading, "loading"), (.stale, "stale"), (.fast, "fast"), (.noAuth, "no_auth"),
     ]
 
-    /// The ten fields of Redis 7. There are no tips, and subcommands have no rows.
+    /// Returns the ten fields with which Redis 7 describes a command. The tips and the subcommands are always empty.
     private static func description(_ command: Command) -> Reply {
         let (flags, keys) = (command.flags, command.keys)
         let shown =

@@ -5,7 +5,7 @@ import NIOCore
 enum CommonSubsequence {
     static let commands = [Command("lcs", arity: -3, .readOnly, keys: .firstTwo, run: Self.run)]
 
-    /// The most that the product of the two lengths may be, since time and memory grow with it.
+    /// The limit on the product of the two lengths, to which time and memory are proportional.
     private static let cellsMax = 1 << 24
 
     @Sendable private static func run(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
@@ -41,9 +41,10 @@ enum CommonSubsequence {
         return .map([(.text("matches"), .array(matches)), (.text("len"), .count(common.count))])
     }
 
-    /// Its unbroken pieces with their places in both strings, the last one first.
+    /// Returns the contiguous runs of the subsequence with their offsets in both strings, last run first.
     private static func runs(_ a: [UInt8], _ b: [UInt8]) -> [(starts: [Int], length: Int)] {
-        // For each pair of prefixes, whether more is left without the last byte of `a` than without that of `b`.
+        // For each pair of prefixes, whether dropping the last byte of `a` leaves a longer match than dropping that of
+        // `b`.
         var shortensA = [Bool](repeating: false, count: a.count * b.count)
         var lengths = [UInt16](repeating: 0, count: b.count + 1)
         for i in a.indices {

@@ -2,7 +2,7 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// The conversation itself.
+/// Commands that manage the connection.
 enum Connections {
     private static let first: Command.Flags = [.noScript, .anytime, .fast, .noAuth]
 
@@ -46,7 +46,8 @@ enum Connections {
         .client("command", arity: -1, [.anytime, .container]) { arguments, _ in try CommandTable.describe(arguments) },
     ]
 
-    /// `HELLO [2|3 [AUTH user password] [SETNAME name]]`. Earlier commands get their replies in the version that they were sent in.
+    /// `HELLO [2|3 [AUTH user password] [SETNAME name]]`. Earlier commands are answered in the protocol version in
+    /// which they were sent.
     @Sendable private static func hello(_ arguments: Arguments, _ client: Client) throws -> Reply? {
         var version = client.state.version
         if arguments.count > 1 {
@@ -99,7 +100,7 @@ enum Connections {
         return .ok
     }
 
-    /// A copy of the name, so that it does not keep alive what it came with.
+    /// Validates a name and returns a copy, so that it does not keep the receive buffer alive.
     private static func clientName(_ name: ByteBuffer, called what: String = "Client names") throws -> ByteBuffer {
         guard name.readableBytes <= 255, name.readableBytesView.allSatisfy({ (33...126).contains($0) }) else {
             throw ReplyError("ERR \(what) cannot contain spaces, newlines or special characters.")
@@ -108,7 +109,7 @@ enum Connections {
     }
 }
 
-/// What clients ask about the server. Most of it only the process around the node knows.
+/// Commands that query the server. Most are answered by the server process instead of the node.
 enum Server {
     static let commands: [Command] = [
         Command("time", arity: 1, [.anytime, .fast], keys: .none) { _, transaction in
@@ -120,7 +121,7 @@ enum Server {
         Command(
             "slowlog", arity: -2, .container, refine: { if $0.keyword(1) == "RESET" { $1.insert(.admin) } },
             handler: .client { try $1.service.slowLog.reply(to: $0, from: $1) }),
-        // Libraries turn notifications on by themselves, so that needs no `admin`.
+        // Libraries turn notifications on by themselves, so `CONFIG SET` does not require `admin`.
         Command(
             "config", arity: -2, .container,
             refine: { arguments, flags in

@@ -3,22 +3,22 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// One `DBSIZE`: adds up what the owners of each partition have counted, where R of them agree
+/// One `DBSIZE` command. It adds up the key counts of the partitions on which R owners agree
 /// (docs/internals/storage.md#counting-keys).
 final class DatabaseSize {
-    /// What the owners have settled.
+    /// The total of the partitions whose owners agree.
     struct Sum {
-        /// Nothing.
+        /// A sum that includes no partition.
         static let unknown = Sum(keys: 0, open: nil)
 
         let keys: Int
-        /// By partition: whether it is missing from `keys`. Nil where all are.
+        /// For each partition, whether it is missing from `keys`. Nil if all partitions are missing.
         let open: [Bool]?
 
-        /// Whether a key has to be counted besides.
+        /// Whether a key with this token is missing from the sum, and so must be counted separately.
         func lacks(_ token: Token) -> Bool { self.open.map { $0[Self.partition(of: token, $0.count)] } ?? true }
 
-        /// The first place from `position` on where a key may have to; nil if there is none.
+        /// Returns the first position at or after `position` that is in a missing partition, or nil if there is none.
         func next(from position: ListPosition) -> ListPosition? {
             guard let open = self.open else { return position }
             let first = Self.partition(of: position.first, open.count)
@@ -32,7 +32,7 @@ final class DatabaseSize {
         }
     }
 
-    /// One node that is asked.
+    /// One node that is queried.
     private struct Owner {
         let node: NodeID
         var answers = 0
@@ -41,30 +41,30 @@ final class DatabaseSize {
         var isDone: Bool { self.hasFailed || self.answers > DatabaseSize.pauses.count }
     }
 
-    /// What one owner has said of one partition.
+    /// The counts that one owner has reported for one partition.
     private struct Said {
         let owner: Int
         let last: KeyCounts.Count
-        /// The least and the most keys.
+        /// The lowest and the highest count reported.
         let span: ClosedRange<Int>
-        /// Whether its keys have changed meanwhile.
+        /// Whether the partition's keys have changed between reports.
         let isBusy: Bool
     }
 
-    /// Milliseconds between the questions to one node, while writes that are under way let owners differ.
+    /// The pauses in milliseconds between repeated queries to one node. Owners can differ while writes are in flight.
     private static let pauses: [Int64] = [5, 10, 20, 40, 80]
 
     private let bucket: ByteBuffer
     private let service: RedisService
     private var then: ((Sum) -> Void)?
-    /// The first answer of the own node, whose ring counts.
+    /// The first response of the local node, whose ring is authoritative.
     private var plan: KeyCounts?
     private var owners: [Owner]
     private var keys = 0
-    /// By partition; nil once it is in `keys`.
+    /// The reports for each partition, or nil once the partition is included in `keys`.
     private var said: [[Said]?] = []
 
-    /// Asks; `then` is called once.
+    /// Queries the owners, and calls `then` once.
     static func count(_ bucket: ByteBuffer, _ service: RedisService, then: @escaping (Sum) -> Void) {
         DatabaseSize(bucket, service, then).ask(0)
     }
@@ -92,7 +92,7 @@ final class DatabaseSize {
         }
         self.owners[index].answers += 1
         self.owners[index].hasFailed = answer == nil
-        // By another ring, other nodes have what was acknowledged.
+        // Ignore counts from a different ring, under which other nodes store the acknowledged writes.
         if let answer, answer.ring == plan.ring, answer.counts.count == plan.counts.count {
             self.note(answer, from: index)
         }
@@ -123,8 +123,10 @@ final class DatabaseSize {
         }
     }
 
-    /// How many keys a partition has, if so many owners have the same ones. Where keys come and go all the time they never do; then,
-    /// after the last question, it is a number that so many have each had meanwhile.
+    /// Returns the key count of a partition if `needed` owners have the same keys.
+    ///
+    /// Under constant writes the owners never agree. After the last query, the result is then a count that lies within
+    /// the reported range of `needed` owners.
     private func agreed(_ said: [Said], by needed: Int) -> Int? {
         if let one = said.first(where: { one in said.count { $0.last == one.last } >= needed }) { return one.last.keys }
         let done = said.filter { self.owners[$0.owner].isDone }

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// Whole values in Redis's own format, by which keys move between servers.
+/// `DUMP` and `RESTORE`, which move whole values between servers in Redis's serialization format.
 enum Dumps {
     static let commands: [Command] =
         [
@@ -11,7 +11,7 @@ enum Dumps {
                 .value(try RedisValue(&transaction.key)?.payload(at: transaction.key.now))
             }
         ]
-        // The second is what `MIGRATE` sends from a node of a Redis Cluster.
+        // `MIGRATE` on a Redis Cluster node sends `RESTORE-ASKING`.
         + ["restore", "restore-asking"].map {
             Command($0, arity: -4, [.write, .denyOOM, .feedsConsumers, .storesArgument], run: Self.restore)
         }
@@ -24,7 +24,7 @@ enum Dumps {
             case "REPLACE": mayReplace = true
             case "ABSTTL": isMoment = true
             case "IDLETIME", "FREQ":
-                // As in a Redis that evicts nothing, they are only checked.
+                // These options are validated and then ignored, as in Redis without eviction.
                 guard index < arguments.count, eviction ?? option == option else { throw ReplyError.syntax }
                 let number = try arguments.integer(index)
                 if option == "FREQ", !(0...255).contains(number) {

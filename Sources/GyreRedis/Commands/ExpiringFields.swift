@@ -4,7 +4,7 @@ import NIOCore
 
 /// `HGETEX` and `HSETEX`: fields of a hash together with their TTLs.
 struct ExpiringFields {
-    /// A field may be named many times.
+    /// The reply needs a limit, because a field may be named many times.
     private static let replyBytesMax = 64 << 20
 
     static let commands: [Command] = [
@@ -46,7 +46,7 @@ struct ExpiringFields {
     private var (fields, values) = ([ByteBuffer](), [ByteBuffer]())
     private var ttlOption: Keyword?
     private var expiry: UInt64?
-    /// Whether all fields have to be there, or none.
+    /// True if all fields must exist (`FXX`), and false if none may exist (`FNX`).
     private var mustExist: Bool?
 
     private init(_ arguments: Arguments, hasValues: Bool, at now: UInt64) throws {

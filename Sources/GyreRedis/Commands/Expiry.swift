@@ -2,21 +2,21 @@ import GyreData
 
 /// TTLs of keys.
 enum Expiry {
-    /// How a command gives or shows a time.
+    /// The unit and the origin of a time in a command or a reply.
     struct Form {
-        /// Milliseconds of one unit.
+        /// The length of the unit in milliseconds.
         let unit: Int64
-        /// Whether it counts from 1970, and not from now.
+        /// Whether the time is a Unix timestamp instead of a duration from now.
         let isMoment: Bool
 
-        /// The four forms, with what their commands have in front of and behind `expire`, and the names of those that show a time.
+        /// The four forms, each with the names of the commands that set and return an expiry in that form.
         static let all: [(form: Form, setter: String, getter: String)] = [
             (Form(unit: 1_000, isMoment: false), "expire", "ttl"), (Form(unit: 1, isMoment: false), "pexpire", "pttl"),
             (Form(unit: 1_000, isMoment: true), "expireat", "expiretime"),
             (Form(unit: 1, isMoment: true), "pexpireat", "pexpiretime"),
         ]
 
-        /// An argument as an expiry in milliseconds since 1970, which as in Redis has 63 bits.
+        /// Parses an argument into an expiry in milliseconds since 1970. As in Redis, it must fit into 63 bits.
         func expiry(_ arguments: Arguments, _ index: Int, at now: UInt64, atLeast least: Int64 = .min)
             throws(ReplyError) -> UInt64
         {
@@ -27,13 +27,13 @@ enum Expiry {
             return UInt64(clamping: start + milliseconds)
         }
 
-        /// The same for a field of a hash.
+        /// Parses the expiry of a hash field, which must not be negative.
         func fieldExpiry(_ arguments: Arguments, _ index: Int, at now: UInt64) throws(ReplyError) -> UInt64 {
             guard try arguments.integer(index) >= 0 else { throw ReplyError("ERR invalid expire time, must be >= 0") }
             return try self.expiry(arguments, index, at: now)
         }
 
-        /// What is shown of an expiry; -1 for none.
+        /// Returns the reply that shows an expiry in this form, or -1 if there is no expiry.
         func reply(_ expiry: UInt64?, at now: UInt64) -> Reply {
             guard let expiry else { return .integer(-1) }
             let milliseconds = min(self.isMoment ? expiry : expiry - min(expiry, now), UInt64(Int64.max))
@@ -41,7 +41,7 @@ enum Expiry {
         }
     }
 
-    /// The conditions on the present expiry that may follow an `EXPIRE`.
+    /// The `NX`, `XX`, `GT` and `LT` options of `EXPIRE`, which are conditions on the current expiry.
     struct Condition {
         private var (onlyIfNone, onlyIfAny, onlyIfLater, onlyIfEarlier) = (false, false, false, false)
 
@@ -63,7 +63,7 @@ enum Expiry {
             }
         }
 
-        /// No expiry counts as later than any.
+        /// Whether the conditions are met. A missing expiry counts as later than any other.
         func allows(_ new: UInt64, insteadOf old: UInt64?) -> Bool {
             guard let old else { return !self.onlyIfAny && !self.onlyIfLater }
             return !self.onlyIfNone && (!self.onlyIfLater || new > old) && (!self.onlyIfEarlier || new < old)
@@ -95,7 +95,7 @@ enum Expiry {
 }
 
 extension Expiry.Form {
-    /// That of `EX`, `PX`, `EXAT` or `PXAT`.
+    /// Returns the form of `EX`, `PX`, `EXAT` or `PXAT`, or nil for any other option.
     init?(option: Keyword) {
         let (isInSeconds, isMoment) = (option == "EX" || option == "EXAT", option == "EXAT" || option == "PXAT")
         guard isInSeconds || isMoment || option == "PX" else { return nil }
@@ -104,7 +104,7 @@ extension Expiry.Form {
 }
 
 extension Transaction {
-    /// Gives the key of the command another expiry, or none, if it exists.
+    /// Sets or removes the expiry of the command's key, if the key exists.
     mutating func expire(at expiry: UInt64?) {
         guard self.key.exists, expiry != nil || self.key.expiry != nil else { return }
         self.key.expire(at: expiry)

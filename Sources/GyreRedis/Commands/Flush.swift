@@ -3,16 +3,17 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// A `FLUSHDB` or `FLUSHALL` under way.
+/// A `FLUSHDB` or `FLUSHALL` in progress.
 ///
-/// It takes as long as it needs, a page of keys at a time, and comes to its end though its client is gone. `ASYNC` replies no
-/// sooner: a write after the reply must not go with an old key.
+/// It deletes one page of keys at a time, has no overall time limit, and runs to completion even if its client
+/// disconnects. `ASYNC` does not reply earlier, because a write after the reply must not be deleted together with an
+/// old key.
 final class Flush {
-    /// So many at once on a node; one more is refused.
+    /// The maximum number of concurrent flushes on a node.
     static let countMax = 16
-    /// How long nothing may go forward.
+    /// A flush fails after this long without progress.
     private static let timeout = TimeSpan.seconds(10)
-    /// How long a page that has failed waits.
+    /// The pause before a failed page is retried.
     private static let pause = TimeSpan.milliseconds(50)
     /// A flush that has deleted fewer keys does not yield, so that a small database is flushed without delay.
     private static let keysBeforeYielding: UInt64 = 100
@@ -35,7 +36,7 @@ final class Flush {
         self.lastForward = service.host.instant
     }
 
-    /// Deletes what `buckets` hold now; `done` is called once.
+    /// Deletes the current contents of `buckets`, and calls `done` once.
     static func begin(
         _ buckets: [ByteBuffer], _ service: RedisService, _ done: @escaping (Reply) -> Void
     ) {
@@ -47,7 +48,7 @@ final class Flush {
         Flush(buckets, service, done).fixMoment()
     }
 
-    /// What was written until now goes.
+    /// Obtains the cutoff of the flush. Everything written before it is deleted.
     private func fixMoment() {
         self.ask(.moment(after: nil)) { response in
             switch response {
@@ -60,7 +61,7 @@ final class Flush {
         }
     }
 
-    /// Asks for as many pages as may be under way.
+    /// Requests as many pages as may be in flight.
     private func goOn() {
         guard !self.isOver else { return }
         while !self.mustYield, let request = self.walk?.next() {
@@ -100,7 +101,8 @@ final class Flush {
         self.service.ask(.admin(request), then: then)
     }
 
-    /// Lets a failure pass, such as that of a node that has died, unless that takes too long or cannot be.
+    /// Retries after a pause, for example if a node has died. Fails if the error is permanent or the timeout has
+    /// expired.
     private func pause(after failure: Failure, then: @escaping () -> Void) {
         let isLasting =
             switch failure {
@@ -126,7 +128,7 @@ final class Flush {
         self.isOver = true
         self.service.flushes -= 1
         if self.service.isClusterNode { self.service.sentinel.review() }
-        // Once more, for nodes that have read a script meanwhile.
+        // Clear the script caches again, because nodes may have read a script during the flush.
         if self.buckets.contains(ScriptStore.bucket) { self.service.scripts.forgetEverywhere() }
         if case .error(let reason) = reply, self.walk != nil {
             self.service.host.warn("FLUSHDB or FLUSHALL did not finish; run the command again", reason: reason)

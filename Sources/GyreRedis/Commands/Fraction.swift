@@ -1,6 +1,6 @@
 import NIOCore
 
-/// A decimal number with 17 digits behind the point, which Redis shows as well. Exact, so that 0.1 and 0.2 are 0.3. Pure value.
+/// A decimal number with 17 fractional digits, as many as Redis shows. Arithmetic is exact, so 0.1 + 0.2 is 0.3.
 struct Fraction {
     static let notFinite = ReplyError("ERR increment would produce NaN or Infinity")
 
@@ -10,7 +10,8 @@ struct Fraction {
 
     private init(units: Int128) { self.units = units }
 
-    /// Nil for what is no number, or one with more than 21 digits before the point. No text counts as 0.
+    /// Parses a number. Returns nil for invalid text, or for more than 21 digits before the point. A nil `text` counts
+    /// as 0.
     init?(_ text: ByteBuffer?) {
         let text = text ?? ByteBuffer(string: "0")
         guard text.readableBytes <= 64 else { return nil }
@@ -24,7 +25,7 @@ struct Fraction {
         let halves = digits.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
         let all = halves.joined()
         guard !all.isEmpty, all.utf8.allSatisfy({ (48...57).contains($0) }) else { return nil }
-        // Digits behind the last that is kept are left out.
+        // Digits beyond the supported precision are dropped.
         let shift = Self.digits + exponent - (halves.count == 2 ? halves[1].count : 0)
         let kept = shift < 0 ? all.dropLast(min(all.count, -shift)) : all[...]
         var units = Int128(0)
@@ -42,14 +43,14 @@ struct Fraction {
         self.units = isNegative ? -units : units
     }
 
-    /// The sum, as it is stored and shown.
+    /// Returns the sum as the text that is stored and returned to the client.
     func text(adding other: Fraction) throws(ReplyError) -> ByteBuffer {
         let (sum, overflow) = self.units.addingReportingOverflow(other.units)
         guard !overflow else { throw Self.notFinite }
         return ByteBuffer(string: Fraction(units: sum).text)
     }
 
-    /// Without zeros at the end.
+    /// The decimal form, without trailing zeros.
     private var text: String {
         let (whole, rest) = self.units.magnitude.quotientAndRemainder(dividingBy: Self.one.magnitude)
         var behind = String(rest)

@@ -6,14 +6,14 @@ import NIOCore
 
 /// `FUNCTION`: the libraries whose functions `FCALL` runs.
 enum Functions {
-    /// The most libraries in one `FUNCTION RESTORE`.
+    /// The maximum number of libraries in one `FUNCTION RESTORE`.
     private static let restoredMax = 16_384
 
     static let command = Command(
         "function", arity: -2, .container,
         refine: { arguments, flags in
             switch arguments.keyword(1) {
-            // A function runs with the rights of who calls it. So only who may change every key may change functions.
+            // A function runs with its caller's rights, so changing functions requires write access to every key.
             case "LOAD", "RESTORE": flags.formUnion([.notIsolated, .write, .allDatabases, .denyOOM])
             case "DELETE", "FLUSH": flags.formUnion([.notIsolated, .write, .allDatabases])
             default: flags.insert(.needsGrant)
@@ -61,7 +61,7 @@ enum Functions {
 
     // MARK: - Changing
 
-    /// `body` gets the key of the catalog, and `libraries` with their functions.
+    /// Changes the catalog. `body` receives the catalog's key, and `libraries` with their functions registered.
     private static func change(
         _ arguments: Arguments, _ client: Client, adding libraries: [FunctionLibrary] = [],
         _ body: @escaping @Sendable (inout KeyState, [FunctionLibrary]) throws -> Reply
@@ -103,7 +103,7 @@ enum Functions {
         let libraries = try Self.texts(in: arguments[2]).map { try FunctionLibrary($0, hash: client.service.host.hash) }
         let mayRepeat = client.state.cluster.isOn
         Self.change(arguments, client, adding: libraries) { key, libraries in
-            // On a copy, so that a refusal leaves all as it was.
+            // Change a copy, so that an error leaves the catalog unchanged.
             var changed = key
             if policy == "FLUSH" { changed.remove() }
             if policy == "REPLACE" {

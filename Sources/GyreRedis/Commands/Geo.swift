@@ -2,7 +2,7 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// Sorted sets whose scores are places.
+/// Geospatial commands, which use sorted sets whose scores encode coordinates.
 enum Geo {
     static let commands: [Command] = [
         Command("geoadd", arity: -5, [.write, .denyOOM], run: Self.add),
@@ -20,7 +20,7 @@ enum Geo {
         },
     ]
 
-    /// A `ZADD` with the same options.
+    /// Translates `GEOADD` into a `ZADD` with the same options.
     @Sendable private static func add(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         let known: [Keyword] = ["NX", "XX", "CH"]
         let options = arguments.from(2).map { Keyword($0) }.prefix(while: known.contains)
@@ -40,14 +40,14 @@ extension GeoPoint {
 }
 
 extension KeyState {
-    /// Where members are; nil for one that is not there.
+    /// Returns the coordinates of each member, or nil for a member that does not exist.
     mutating func points(_ members: [ByteBuffer]) throws -> [GeoPoint?] {
         try self.members(members, .sorted).map { $0.flatMap(Double.init(text:)).map(GeoPoint.init(score:)) }
     }
 }
 
 extension Arguments {
-    /// A longitude and the latitude behind it.
+    /// Parses the longitude at `index` and the latitude that follows it.
     func point(_ index: Int) throws(ReplyError) -> GeoPoint {
         let point = GeoPoint(longitude: try self.double(index), latitude: try self.double(index + 1))
         guard point.isValid else {
@@ -58,7 +58,7 @@ extension Arguments {
         return point
     }
 
-    /// In meters.
+    /// Parses a unit, and returns its length in meters.
     func unitOfLength(_ index: Int) throws(ReplyError) -> Double {
         switch self.keyword(index) {
         case "M": 1
@@ -71,7 +71,7 @@ extension Arguments {
 }
 
 extension Double {
-    /// With so many digits behind the point, unless it is huge.
+    /// Formats the number with `decimals` fractional digits. A very large number uses the default format.
     func text(decimals: Int) -> String {
         let scale = (0..<decimals).reduce(1) { scale, _ in 10 * scale }
         guard let units = Int(exactly: (abs(self) * Double(scale)).rounded(.toNearestOrEven)) else { return self.text }

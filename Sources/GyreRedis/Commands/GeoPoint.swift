@@ -1,9 +1,9 @@
 import RealModule
 
-/// A place on a sphere of the earth's size, in degrees. As a score it is its cell in a grid of 2²⁶ by 2²⁶, with the bits of column and row
-/// interleaved, as Redis stores it. Pure value.
+/// A point on a sphere of the earth's size, in degrees. As in Redis, its score identifies its cell in a grid of 2²⁶ by
+/// 2²⁶, with the bits of the column and the row interleaved.
 struct GeoPoint {
-    /// Coordinates from `-end` to `end`, cut into cells.
+    /// The coordinates from `-end` to `end`, divided into cells.
     private struct Axis {
         static let (longitude, latitude) = (Axis(end: 180), Axis(end: 85.051_128_78))
         private static let cells = Double(1 << 26)
@@ -13,13 +13,13 @@ struct GeoPoint {
         private func clamped(_ degrees: Double) -> Double { min(max(degrees, -self.end), self.end) }
         private func start(_ cell: UInt64) -> Double { Double(cell) / Self.cells * (2 * self.end) - self.end }
 
-        /// The end itself has a cell of its own, behind the others.
+        /// Returns the cell of a coordinate. `end` itself maps to an extra cell after the last one.
         func cell(_ degrees: Double) -> UInt64 {
             UInt64((self.clamped(degrees) + self.end) / (2 * self.end) * Self.cells)
         }
         func middle(_ cell: UInt64) -> Double { self.clamped((self.start(cell) + self.start(cell + 1)) / 2) }
 
-        /// With one more at each side, against errors of rounding.
+        /// Returns the cells within `reach` of a coordinate, plus one on each side to allow for rounding errors.
         func cells(within reach: Double, of degrees: Double) -> ClosedRange<UInt64> {
             max(1, self.cell(degrees - reach)) - 1...self.cell(degrees + reach) + 1
         }
@@ -37,7 +37,7 @@ struct GeoPoint {
         Double(Self.interleaved(Axis.longitude.cell(self.longitude), Axis.latitude.cell(self.latitude)))
     }
 
-    /// The standard geohash, whose grid reaches the poles. Redis fills it up to eleven characters.
+    /// The standard geohash, whose grid reaches the poles. Redis pads it to eleven characters.
     var geohash: String {
         let bits = Self.interleaved(Axis.longitude.cell(self.longitude), Axis(end: 90).cell(self.latitude))
         let digits = Array("0123456789bcdefghjkmnpqrstuvwxyz")
@@ -49,7 +49,7 @@ struct GeoPoint {
         return spread(column) << 1 | spread(row)
     }
 
-    /// Along a great circle, by the haversine formula.
+    /// Returns the great-circle distance, computed with the haversine formula.
     func meters(to other: GeoPoint) -> Double {
         let unit = Self.radiansPerDegree
         let (from, to) = (self.latitude * unit, other.latitude * unit)
@@ -60,7 +60,8 @@ struct GeoPoint {
         return 2 * Self.earthRadius * Double.asin(min(1, haversine.squareRoot()))
     }
 
-    /// A few ranges of scores, in order, that hold all points up to so many meters to each side.
+    /// Returns a few sorted score ranges that cover all points within `east` meters east or west, and `north` meters
+    /// north or south.
     func scores(east: Double, north: Double) -> [Range<Double>] {
         let unit = Self.radiansPerDegree
         let height = north / Self.earthRadius / unit
@@ -68,10 +69,11 @@ struct GeoPoint {
         let edge = min(abs(self.latitude) + height, Axis.latitude.end) * unit
         let width = 2 * Double.asin(min(1, Double.sin(min(east / Self.earthRadius, .pi) / 2) / Double.cos(edge))) / unit
         let rows = Axis.latitude.cells(within: height, of: self.latitude)
-        // The area may go on behind the date line.
+        // The area may extend across the date line.
         let parts = [-360.0, 0, 360].map { self.longitude + $0 }.filter { abs($0) - width <= Axis.longitude.end }
             .map { Axis.longitude.cells(within: width, of: $0) }
-        // The cells of an aligned square have scores in a row. Squares are so large that four or five span the area.
+        // The cells of an aligned square have consecutive scores. Choose a size at which four or five squares span the
+        // area.
         let shift = 64 - (parts.reduce(rows.count) { max($0, $1.count) } / 4).leadingZeroBitCount
         var squares: Set<UInt64> = []
         for column in parts.flatMap({ $0.lowerBound >> shift...$0.upperBound >> shift }) {
@@ -85,7 +87,7 @@ struct GeoPoint {
 }
 
 extension GeoPoint {
-    /// The middle of a score's cell. `ZADD` may have stored any number.
+    /// Decodes the center of a score's cell. The score may be any number, because `ZADD` can have stored it.
     init(score: Double) {
         let bits = UInt64(exactly: score.rounded(.towardZero)) ?? 0
         func gathered(_ bits: UInt64) -> UInt64 {

@@ -14,18 +14,18 @@ struct GeoSearch {
 
     private typealias Hit = (entry: Scored, meters: Double)
 
-    /// One of the two is the middle.
+    /// The center of the search, given either as a point or as a member.
     private var (point, member) = (GeoPoint?.none, ByteBuffer?.none)
-    /// A radius, or a width and a height; in meters.
+    /// Either a radius, or a width and a height, in meters.
     private var lengths: [Double] = []
     private var unit = 1.0
     private var count: Int?
     private var isDescending: Bool?
     private var (takesAny, withDistance, withHash, withPoint, storesDistance) = (false, false, false, false, false)
-    /// The position of the key that takes the result.
+    /// The position of the destination key among the arguments.
     private var destination: Int?
 
-    /// The forms whose middle and radius come first, without the names of these options.
+    /// Builds the `GEORADIUS` commands, which take the center and the radius as positional arguments.
     private static func older(_ name: String, arity: Int, _ middle: Keyword) -> [Command] {
         let parse = { @Sendable (arguments: Arguments) in try GeoSearch(arguments, middle: middle, mayStore: true) }
         return [
@@ -109,7 +109,7 @@ struct GeoSearch {
         return .count(hits.count)
     }
 
-    /// In the order of their scores.
+    /// Returns the members within the area, in score order.
     private func hits(in key: inout KeyState) throws -> [Hit] {
         let ranking = try key.collection(.sorted).ranking
         guard let middle = try self.point ?? self.member.flatMap({ try key.points([$0])[0] }) else {
@@ -122,7 +122,7 @@ struct GeoSearch {
             let (first, end) = (
                 ranking.rank { $0.score < scores.lowerBound }, ranking.rank { $0.score < scores.upperBound }
             )
-            // In pieces, since `ANY` may need only a few.
+            // Read the range in chunks, because `ANY` may need only a few members.
             for entry in stride(from: first, to: end, by: 256).lazy.flatMap({ ranking[$0..<min(end, $0 + 256)] }) {
                 let point = GeoPoint(score: entry.score)
                 let (meters, corner) = (

@@ -108,7 +108,7 @@ enum Hashes {
 
     static let noFields = ReplyError("ERR Mandatory argument FIELDS is missing or not at the right position")
 
-    /// `FIELDS numfields field [field …]`.
+    /// Parses `FIELDS numfields field [field …]`.
     private static func fields(_ arguments: Arguments, at index: Int) throws -> [ByteBuffer] {
         guard index + 1 < arguments.count, arguments.keyword(index) == "FIELDS" else { throw Self.noFields }
         guard try arguments.integer(index + 1) == Int64(arguments.count - index - 2), arguments.count > index + 2 else {
@@ -126,7 +126,8 @@ enum Hashes {
         }
     }
 
-    /// For each field -2 if it is not there, 0 if the condition is not met, 1 if it has the expiry, and 2 if that deleted it.
+    /// Sets the expiry of fields. The reply for each field is -2 if it does not exist, 0 if the condition is not met, 1
+    /// if the expiry was set, and 2 if the field was deleted because the expiry has passed.
     static func expire(
         _ fields: [ByteBuffer], at expiry: UInt64, if condition: Expiry.Condition? = nil,
         in transaction: inout Transaction

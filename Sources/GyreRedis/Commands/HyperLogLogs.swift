@@ -3,7 +3,8 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// Strings that count different elements. What two sides of a partition have added is all counted afterwards.
+/// HyperLogLogs: strings that estimate the number of distinct elements. Elements added on both sides of a network
+/// partition are all counted after it heals.
 enum HyperLogLogs {
     static let commands: [Command] = [
         Command("pfadd", arity: -2, [.write, .denyOOM, .fast]) { arguments, transaction in
@@ -19,7 +20,7 @@ enum HyperLogLogs {
         },
     ]
 
-    /// That of all keys of the command.
+    /// Returns the union of all keys of the command.
     private static func union(in transaction: Transaction) throws -> HyperLogLog {
         var (all, seen) = (HyperLogLog?.none, Set<ObjectName>())
         for key in 0..<transaction.count where seen.insert(transaction[key].name).inserted {

@@ -35,7 +35,7 @@ enum Keys {
             guard arguments.keyword(1) == "USAGE", transaction.count == 1 else {
                 throw ReplyError.subcommand(arguments)
             }
-            // Key, value, context and date as they lie on the disk of each replica, about.
+            // The approximate size of the key, value, context and timestamp on the disk of each replica.
             let bytes = transaction.key.bytes + ((try? transaction.key.list())?.sums.bytes ?? 0)
             return transaction.key.exists ? .count(bytes + arguments[2].readableBytes + 64) : .null
         },
@@ -102,7 +102,7 @@ enum Keys {
         return .flag(true)
     }
 
-    /// `OBJECT`: what Redis would keep a small value as.
+    /// Implements `OBJECT`. It reports the encoding that Redis would typically use for such a value.
     @Sendable private static func describe(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         let subcommand = arguments.keyword(1)
         guard transaction.count == 1, ["ENCODING", "REFCOUNT", "IDLETIME"].contains(subcommand) else {
@@ -123,12 +123,12 @@ enum Keys {
 }
 
 extension KeyState {
-    /// What `TYPE` says.
+    /// The reply of `TYPE`.
     var typeName: StaticString { self.kind?.typeName ?? (self.exists ? "string" : "none") }
 }
 
 extension Collection.Kind {
-    /// What `TYPE` calls it.
+    /// The name of this type in the reply of `TYPE`.
     package var typeName: StaticString {
         switch self {
         case .set: "set"
@@ -141,7 +141,7 @@ extension Collection.Kind {
 }
 
 extension Transaction {
-    /// What `DEL` does with one key.
+    /// Deletes one key and records a `del` event.
     mutating func delete(key: Int = 0) {
         self[key].remove()
         self.notify(.generic, "del", key: key)

@@ -3,13 +3,13 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Which keys of a database a client or a script asks for. Pure value.
+/// The parameters of a key listing by a client or a script.
 struct Listing {
     static let tooLarge = Reply.error(
         "TOOLARGE the matching key names exceed the reply limit of \(RedisService.replyBytesMax) bytes; use SCAN")
 
     let bucket: ByteBuffer
-    /// For the next page.
+    /// The request for the next page.
     var request: ListRequest
     /// The `TYPE` of a `SCAN`.
     private(set) var type: Keyword?
@@ -17,7 +17,7 @@ struct Listing {
     private(set) var match: ByteBuffer?
     private let pattern: GlobPattern?
 
-    /// All keys that match, in long pages.
+    /// Lists all matching keys, in large pages.
     init(_ bucket: ByteBuffer, pattern: GlobPattern? = nil) {
         (self.bucket, self.pattern) = (bucket, pattern)
         self.request = ListRequest(bucket: bucket, prefix: pattern?.prefix ?? ByteBuffer(), limit: 5_000)
@@ -47,7 +47,7 @@ struct Listing {
         self.match = match
     }
 
-    /// Those of a page that match, and that the user may see.
+    /// Returns the keys of a page that match the pattern and that the user may see.
     func shown(_ keys: [ByteBuffer], to rights: (any Rights)?) throws(ReplyError) -> [ByteBuffer] {
         guard let found = self.pattern.map({ $0.filter(keys) }) ?? keys else {
             throw ReplyError(limit: "ERR the pattern takes too long to match; use a shorter pattern")
@@ -58,7 +58,7 @@ struct Listing {
 
     func hasType(of key: KeyState) -> Bool { key.exists && Keyword(stringLiteral: key.typeName) == self.type }
 
-    /// That of `SCAN`.
+    /// Builds the reply of `SCAN`.
     static func reply(_ keys: [ByteBuffer], next: ListPosition?) -> Reply {
         .array([.text(String(next?.rawValue ?? 0)), .bulks(keys)])
     }

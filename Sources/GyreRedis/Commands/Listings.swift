@@ -3,13 +3,13 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Going through the keys of a database.
+/// Commands that iterate over the keys of a database.
 enum Listings {
     static let commands: [Command] = [
         .server("scan", arity: -2, [.readOnly, .walks], run: Self.scan),
         .server("keys", arity: 2, [.readOnly, .walks], run: Self.keys),
         .server("randomkey", arity: 1, [.readOnly, .walks]) { _, client in
-            // The first key behind a place that the name of the next write decides.
+            // Return the first key after a pseudorandom position, which is derived from a new request ID.
             let id = client.state.nextID()
             var listing = Listing(client.state.bucket)
             listing.request.from = ListPosition(of: Token(rawValue: StableHash.xxh3(id.sequence, seed: id.client)))
@@ -34,7 +34,7 @@ enum Listings {
         return client.flush(buckets)
     }
 
-    /// Asks for a page of names; a failure is the reply.
+    /// Requests a page of names and passes it to `then`. On failure, the error reply goes to `done` instead.
     private static func list(
         _ listing: Listing, for user: User, _ service: RedisService, _ done: @escaping (Reply) -> Void,
         then: @escaping (ListedNames) -> Void
@@ -54,7 +54,7 @@ enum Listings {
         Self.list(listing, for: user, service, done) { page in
             guard page.names.isEmpty, page.next != nil || !hasWrapped else { return done(.value(page.names.first)) }
             var rest = listing
-            // A user may see few of many keys.
+            // Increase the page size, because the user may be allowed to see only a few of many keys.
             (rest.request.from, rest.request.limit) = (page.next ?? .start, min(4 * listing.request.limit, 1_024))
             Self.firstKey(of: rest, hasWrapped: hasWrapped || page.next == nil, for: user, service, done)
         }
@@ -90,7 +90,7 @@ enum Listings {
         var (count, bytes) = (0, 0)
         var reservation = Reservation(in: client.service.memory)
         return Self.walk(listing, client, as: client.user) { found, isLast in
-            // As they will be sent: each key by itself would take several times its bytes, and keep its page.
+            // Encode the keys now. A separate key would use several times its size, and keep its page alive.
             var page = ByteBuffer()
             for key in found { ReplyEncoder.bulk(key, into: &page) }
             pages.append(page)
@@ -107,7 +107,7 @@ enum Listings {
         }
     }
 
-    /// Adds up what the owners have counted, and lists the partitions of which they cannot say.
+    /// Adds up the owners' key counts, and lists the keys of the partitions for which there is no agreed count.
     private static func size(for client: Client) -> Command.Job {
         let (bucket, user) = (client.state.bucket, client.user)
         func complete(_ counted: DatabaseSize.Sum, _ done: @escaping (Reply) -> Void) {
@@ -127,7 +127,8 @@ enum Listings {
         }
     }
 
-    /// Goes through the keys of the database page by page, until `take` has the reply; `skipping` says where it goes on.
+    /// Lists the database page by page until `take` returns a reply. `skipping` returns the position at which to
+    /// continue.
     private static func walk(
         _ listing: Listing, _ client: Client, as user: User,
         skipping: @escaping (ListPosition) -> ListPosition? = { $0 },

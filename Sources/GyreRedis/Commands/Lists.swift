@@ -4,7 +4,6 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Lists.
 enum Lists {
     private static let ends: (Keyword, Keyword) = ("LEFT", "RIGHT")
     private static let pushes: Command.Flags = [.write, .denyOOM, .fast, .feedsConsumers]
@@ -86,8 +85,8 @@ enum Lists {
         }
     }
 
-    /// Lets `body` add elements if there is room for them; returns how many there are. `body` returns false if the
-    /// rights of this region do not allow its change.
+    /// Calls `body` to add elements if there is room for them, and returns the new length of the list. `body` returns
+    /// false if the rights of this region do not allow its change.
     @discardableResult
     private static func add(
         _ values: [ByteBuffer], _ event: String, key: Int = 0, in transaction: inout Transaction,
@@ -109,7 +108,7 @@ enum Lists {
         }.get()
     }
 
-    /// The indices of so many elements at an end, and these elements.
+    /// Returns the indices and the values of up to `count` elements at one end of the list.
     private static func peek(_ count: Int64, atHead: Bool, key: Int, in transaction: inout Transaction) throws
         -> (indices: Range<Int>, values: [ByteBuffer])
     {
@@ -153,7 +152,8 @@ enum Lists {
         }
     }
 
-    /// `LMOVE` and its kin: stored in the one list before it is gone from the other.
+    /// Implements `LMOVE` and its variants. The element is stored in the destination before it is removed from the
+    /// source.
     private static func move(namesEnds: Bool) -> Command.DataHandler {
         { arguments, transaction in
             let fromHead = try namesEnds && arguments.isFirst(of: Self.ends, at: 3)
@@ -170,15 +170,15 @@ enum Lists {
                 list.push(moved, isFront: toHead, mark: mark)
                 return true
             }
-            // A list of one element that is rotated was empty for a moment.
+            // Rotating a list of one element empties it briefly, which clears its expiry.
             if transaction[1].expiry != expiry { transaction[1].expire(at: expiry) }
             return .value(moved.first)
         }
     }
 
-    // MARK: - Elements within
+    // MARK: - Access by index or value
 
-    /// The element at a place from either end; nil outside.
+    /// Resolves an index, which counts from the end if it is negative. Returns nil if it is out of range.
     private static func place(_ index: Int64, in list: Collection) -> Int? {
         let count = Int64(list.length)
         let place = index < 0 ? index &+ count : index
@@ -197,7 +197,7 @@ enum Lists {
             })
     }
 
-    /// `LPOS`.
+    /// Implements `LPOS`.
     @Sendable private static func find(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {
         var (rank, count, most): (Int64, Int64?, Int64) = (1, nil, 0)
         for index in stride(from: 3, to: arguments.count, by: 2) {
@@ -229,7 +229,7 @@ enum Lists {
 
 /// The limits on adding elements to one list.
 private struct Room {
-    /// What an element counts for in addition to its value.
+    /// The size charged for an element in addition to its value.
     private static let overheadBytes = 32
 
     let bucket: ByteBuffer
@@ -259,7 +259,7 @@ private struct Room {
         }
     }
 
-    /// An error that a home region for the bucket would avoid.
+    /// Builds an error that advises setting a home region for the bucket, or waiting until all nodes know of it.
     func refusal(_ cause: String) -> ReplyError {
         if self.rights?.isHome == true {
             return ReplyError(

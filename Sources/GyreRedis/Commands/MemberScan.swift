@@ -3,10 +3,10 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// `SSCAN`, `HSCAN` and `ZSCAN`. Members come in the order of their hashes, and the cursor is the hash of the next one. So it means the same on
-/// every node, whatever is added or removed meanwhile.
+/// `SSCAN`, `HSCAN` and `ZSCAN`. Members are returned in the order of their hashes, and the cursor is the hash of the
+/// next member. A cursor is therefore valid on every node, even if members are added or removed.
 struct MemberScan {
-    /// A collection within both comes on one page, as from Redis.
+    /// A collection within both limits is returned in one page, as in Redis.
     private static let small = (members: 128, bytes: 32 << 10)
 
     private let cursor: UInt64
@@ -36,7 +36,7 @@ struct MemberScan {
             let scan = try MemberScan(arguments, kind)
             let (members, next) = try scan.page(of: &transaction.key, kind)
             var found: [Reply] = []
-            // An ordinary pattern takes a step or two for each byte, on a page of any size.
+            // An ordinary pattern takes one or two steps per byte, so the budget grows with the page.
             var steps = members.reduce(GlobPattern.stepsMax) { $0 + 2 * ($1.key.readableBytes + 16) }
             for (key, value) in members {
                 if let pattern = scan.pattern {
@@ -70,7 +70,7 @@ struct MemberScan {
         guard let order = key.hashOrder() else { return ([], 0) }
         let first = order.rank { $0.score < Double(self.cursor) }
         var end = first + min(self.count, size - first)
-        // No cursor lies between two members with the same hash.
+        // Members with the same hash must be on the same page, because a cursor cannot point between them.
         if end > first, let last = order[end - 1..<end].first { end = order.rank { $0.score <= last.score } }
         let names = order[first..<end].map(\.member)
         return (

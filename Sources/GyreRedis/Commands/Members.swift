@@ -3,11 +3,11 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// What the commands of several types of collection share.
+/// Helpers shared by the commands of several collection types.
 enum Members {
     typealias Member = (key: ByteBuffer, value: ByteBuffer)
 
-    /// The most members that one command draws.
+    /// The maximum number of random members that one command returns for a negative count.
     private static let drawnMax = 1 << 20
 
     /// `SCARD`, `HLEN` and the like.
@@ -17,7 +17,7 @@ enum Members {
         }
     }
 
-    /// Removes members and says how many were there.
+    /// Removes members, and replies with the number of members that existed.
     static func remove(
         _ members: [ByteBuffer], _ kind: Collection.Kind, _ event: String, in transaction: inout Transaction
     ) throws -> Reply {
@@ -27,7 +27,7 @@ enum Members {
         return .count(count)
     }
 
-    /// Puts a new collection in place of a key; one without members leaves nothing.
+    /// Replaces a key with a new collection. An empty collection deletes the key.
     static func store(
         _ kind: Collection.Kind, _ event: String, key: Int = 0, in transaction: inout Transaction,
         _ fill: (inout Collection) -> Void
@@ -37,7 +37,7 @@ enum Members {
         transaction.notify(KeyEvent.Class(kind), event, key: key)
     }
 
-    /// So many members by chance; below zero as many, and each perhaps several times.
+    /// Returns `count` distinct random members. A negative count returns that many members and allows repeats.
     static func draw(_ count: Int64, _ kind: Collection.Kind, in transaction: inout Transaction) throws -> [Member] {
         guard count >= -Int64.max / 2 else { throw ReplyError("ERR value is out of range") }
         let (all, now) = (try transaction.key.collection(kind), transaction.key.now)
@@ -47,7 +47,7 @@ enum Members {
             throw ReplyError(limit: "TOOLARGE a negative count can request at most \(Self.drawnMax) members")
         }
         let living = length == all.count(at: 0) ? nil : all.pairs(at: now)
-        // A shuffle that stops early, with only the places noted that it has moved.
+        // A partial shuffle that records only the positions that it has swapped.
         var moved: [Int: Int] = [:]
         let members: [Member] = (0..<(count < 0 ? Int(-count) : min(Int(count), length))).map { drawn in
             let first = count < 0 ? 0 : drawn
@@ -58,7 +58,7 @@ enum Members {
         return count >= length ? MemberOrder.ofWholeDraw(members, kind) : members
     }
 
-    /// `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`; with `option` each member comes with its value.
+    /// Implements `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`. `option` is the keyword that adds values to the reply.
     static func random(
         _ kind: Collection.Kind, option: Keyword? = nil,
         value: @escaping @Sendable (ByteBuffer) -> Reply = { .bulk($0) }
@@ -85,9 +85,9 @@ enum Members {
         return limit == 0 ? .max : Int(limit)
     }
 
-    // MARK: - Taking from the first key that has something
+    // MARK: - Popping from the first non-empty key
 
-    /// Reads `numkeys key [key …] END [COUNT n]` from `position` on: whether the end is the first of the two, and the count.
+    /// Parses `numkeys key [key …] END [COUNT n]` at `position`. Returns whether END is `ends.0`, and the count.
     static func popOptions(
         _ arguments: Arguments, from position: Int, ends: (Keyword, Keyword)
     ) throws -> (isFirstEnd: Bool, count: Int64) {
@@ -100,7 +100,7 @@ enum Members {
         return (isFirstEnd, try arguments.integer(index + 2, atLeast: 1, or: "ERR count should be greater than 0"))
     }
 
-    /// The name of the first key that exists, and what `take` makes of that key.
+    /// Calls `take` on the first key that exists, and replies with that key's name followed by the result.
     static func popFirst(
         in transaction: inout Transaction, _ take: (Int, inout Transaction) throws -> [Reply]
     ) throws -> Reply {
@@ -111,7 +111,7 @@ enum Members {
 }
 
 extension Arguments {
-    /// Which of two options an argument is.
+    /// Whether the argument at `index` is the first of two options. Throws a syntax error if it is neither.
     func isFirst(of options: (Keyword, Keyword), at index: Int) throws(ReplyError) -> Bool {
         guard self.keyword(index) == options.0 || self.keyword(index) == options.1 else { throw .syntax }
         return self.keyword(index) == options.0
@@ -119,7 +119,7 @@ extension Arguments {
 }
 
 extension Collection {
-    /// Removes the members at some places, and returns them.
+    /// Removes the members at the given indices, and returns them.
     @discardableResult
     mutating func take(_ places: some Sequence<Int>) -> [Members.Member] {
         let taken = places.map { self[$0] }
@@ -127,7 +127,7 @@ extension Collection {
         return taken
     }
 
-    /// Keys and values that are shown, in the order of the keys' bytes.
+    /// Returns the keys and values of the visible members, sorted by key.
     func pairs(at now: UInt64) -> [Members.Member] {
         var pairs: [Members.Member] = []
         self.forEach(at: now) { key, value in
@@ -144,12 +144,12 @@ extension KeyState {
         try self.collection(kind).pairs(at: self.now)
     }
 
-    /// The value of one member; nil if it is not there.
+    /// Returns the value of a member, or nil if it does not exist.
     mutating func member(_ key: ByteBuffer, _ kind: Collection.Kind) throws -> ByteBuffer? {
         try self.collection(kind, byName: true).value(of: key, at: self.now)
     }
 
-    /// The same of several.
+    /// Returns the value of each member, or nil for one that does not exist.
     mutating func members(_ keys: [ByteBuffer], _ kind: Collection.Kind) throws -> [ByteBuffer?] {
         let all = try self.collection(kind, byName: true)
         return keys.map { all.value(of: $0, at: self.now) }

@@ -44,7 +44,8 @@ enum PubSub {
         },
     ]
 
-    /// With one name it has one reply, as the commands of a transaction must.
+    /// Builds an unsubscribe command. It is allowed in `MULTI` only with exactly one name, because it then has one
+    /// reply.
     private static func unsubscribe(_ name: String, _ kind: Subscription.Kind) -> Command {
         Command(
             name, arity: -1, Self.flags, refine: { if $0.count == 2 { $1.remove(.noMulti) } },
@@ -60,17 +61,18 @@ extension Subscription {
 
 /// What one client has subscribed to.
 final class Subscriber {
-    /// The most subscriptions of one connection.
+    /// The maximum number of subscriptions of one connection.
     fileprivate static let countMax = 65_536
 
     fileprivate var subscriptions: Set<Subscription> = []
-    /// How many of them are to shard channels, which replies count apart.
+    /// The number of subscriptions to shard channels, which replies count separately.
     fileprivate var shards = 0
     fileprivate var isMonitor = false
-    /// How many trackers may send it messages.
+    /// The number of trackers that may send invalidations to this client.
     fileprivate var invalidationSources = 0
     fileprivate var reservation: Reservation
-    /// How many replies that a message must not come before or into have begun, and how many of those are sent.
+    /// Some replies must not be preceded or interrupted by a message. These count how many such replies have begun, and
+    /// how many have been sent.
     fileprivate var delaysBegun = 0
     fileprivate var delaysEnded = 0
     /// The messages that wait, each with the value that `delaysEnded` must reach.
@@ -84,18 +86,18 @@ final class Subscriber {
 }
 
 extension Client {
-    /// Whether it has a subscription of any kind.
+    /// Whether the client has a subscription of any kind.
     package var isSubscribed: Bool { self.subscriber?.subscriptions.isEmpty == false }
-    /// Whether it has sent `MONITOR`.
+    /// Whether the client has sent `MONITOR`.
     package var isMonitor: Bool { self.subscriber?.isMonitor ?? false }
 
-    /// To how many channels, patterns and shard channels it has subscribed.
+    /// The numbers of subscriptions to channels, patterns and shard channels.
     package var subscriptionCounts: (channels: Int, patterns: Int, shards: Int) {
         let all = self.subscriber?.subscriptions ?? []
         return (all.count { $0.kind == .channel }, all.count { $0.isPattern }, self.subscriber?.shards ?? 0)
     }
 
-    /// Replies to `MONITOR`. Its lines go out between replies, as messages do.
+    /// Replies to `MONITOR`. The monitor's lines are sent between replies, like messages.
     func beginMonitoring() {
         let subscriber = self.subscriber ?? Subscriber(self.service.memory)
         (self.subscriber, subscriber.isMonitor) = (subscriber, true)
@@ -104,7 +106,8 @@ extension Client {
         self.releaseMessagesBehindReplies()
     }
 
-    /// A tracker begins or ceases to send the client invalidations, which go out between replies, as messages do.
+    /// Records that a tracker starts or stops sending invalidations to this client. They are sent between replies, like
+    /// messages.
     func countInvalidationSources(_ change: Int) {
         let subscriber = self.subscriber ?? Subscriber(self.service.memory)
         self.subscriber = subscriber
@@ -146,7 +149,7 @@ extension Client {
         return nil
     }
 
-    /// Delays the following replies and commands until the other nodes know of a subscription. A command behind the
+    /// Delays the following replies and commands until the other nodes know of a subscription. A command after the
     /// `SUBSCRIBE` may cause a client of another node to publish.
     private func awaitAcknowledgements(of serial: UInt64) {
         guard self.service.subscriptionExchange.isAwaited(serial: serial) else { return }
@@ -158,7 +161,7 @@ extension Client {
         }
     }
 
-    /// Without names it ends all subscriptions of that kind.
+    /// Unsubscribes from the given names, or from all subscriptions of `kind` if there are none.
     fileprivate func unsubscribe(_ arguments: Arguments, _ kind: Subscription.Kind) -> Reply? {
         let subscribed = (self.subscriber?.subscriptions ?? []).lazy.filter { $0.kind == kind }
             .map { kind == .shard ? Channel.shown($0.name) : $0.name }
@@ -174,7 +177,7 @@ extension Client {
         return nil
     }
 
-    /// The connection has ended, or begins anew.
+    /// Ends all subscriptions when the connection is closed or reset.
     func unsubscribeFromAll() {
         guard let subscriber = self.subscriber else { return }
         for subscription in subscriber.subscriptions.ordered {
@@ -200,7 +203,7 @@ extension Client {
 
     /// Sends a push message after the replies that are pending.
     func confirm(_ confirmation: Reply) {
-        // `CLIENT REPLY` silences no push.
+        // `CLIENT REPLY` does not suppress push messages.
         let wasSilent = self.state.isSilent
         self.state.isSilent = false
         defer { self.state.isSilent = wasSilent }
@@ -208,7 +211,8 @@ extension Client {
         if self.pipeline.isEmpty { self.reply(confirmation) } else { self.append(confirmation, charged: true) }
     }
 
-    /// What a subscriber gets that speaks RESP2, and so could not tell replies from messages; nil for a command that runs as always.
+    /// Returns the special reply for a subscribed RESP2 client, which cannot tell ordinary replies from messages.
+    /// Returns nil if the command runs normally.
     func replyAsSubscriber(_ command: Command?, _ arguments: Arguments) -> Reply? {
         guard self.isSubscribed, self.state.version == .two else { return nil }
         guard command?.flags.contains(.whileSubscribed) ?? false else {
@@ -222,7 +226,7 @@ extension Client {
 
     // MARK: - Messages among replies
 
-    /// Hands the client a message.
+    /// Sends a message to the client, or queues it while messages are delayed.
     func push(_ message: Reply) {
         guard let subscriber = self.subscriber,
             self.connection?.admits(message, behind: subscriber.delayedBytes.bytes) ?? false
@@ -234,21 +238,22 @@ extension Client {
         subscriber.delayedBytes.bytes += message.bytesExpected
     }
 
-    /// Keeps messages back until a reply has gone out, if the client can get any; `releaseMessages` follows where this is true.
+    /// Delays messages until a reply has been sent, if the client can receive any. If this returns true, the caller
+    /// must call `releaseMessages`.
     func delayMessages() -> Bool {
         guard self.isSubscribed || self.isMonitor || self.subscriber?.invalidationSources ?? 0 > 0 else { return false }
         self.subscriber?.delaysBegun += 1
         return true
     }
 
-    /// Releases them when all replies that are waited for now are sent.
+    /// Releases the delayed messages after all currently pending replies have been sent.
     func releaseMessagesBehindReplies() {
         guard !self.pipeline.isEmpty else { return self.releaseMessages() }
         let marker = self.append(.null)
         (marker.isSilent, marker.releasesMessages) = (true, true)
     }
 
-    /// Called between two replies.
+    /// Ends one delay and sends the messages that waited for it. Call this only between two replies.
     func releaseMessages() {
         guard let subscriber = self.subscriber else { return }
         subscriber.delaysEnded += 1

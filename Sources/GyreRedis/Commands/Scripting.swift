@@ -3,7 +3,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Scripts: running them, and sending them before.
+/// Commands that load and run scripts.
 enum Scripting {
     private static let runs: Command.Flags = [.noScript, .stale]
 
@@ -29,7 +29,7 @@ enum Scripting {
         switch (arguments.keyword(1), arguments.count) {
         case ("LOAD", 3):
             guard client.service.requests.admits(arguments.bytes) else { return .overloaded }
-            // As a write of all keys, it is behind a `SCRIPT FLUSH` that came before it, and before an `EVALSHA` that follows.
+            // As a write of all keys, the load is ordered after an earlier `SCRIPT FLUSH` and before a later `EVALSHA`.
             client.enter(KeyAccess(.write, []), .other, bytes: arguments.bytes) { [user = client.user] done in
                 scripts.load(arguments[2], for: user.name, done)
             }

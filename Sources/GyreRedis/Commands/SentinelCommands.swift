@@ -2,7 +2,7 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// What clients ask a Sentinel, and the master that it names (docs/using/failover.md).
+/// The commands that clients send to a Sentinel and to the node that it names (docs/using/failover.md).
 enum SentinelCommands {
     static let commands: [Command] = [
         .client("sentinel", arity: -2, [.noScript, .anytime, .noMulti, .container], run: Self.sentinel),
@@ -37,19 +37,21 @@ enum SentinelCommands {
         case ("CKQUORUM", 3): return name == nil ? unknown : Self.checkQuorum(sentinel, hasMaster: chosen != nil)
         case ("SENTINELS", 3):
             return name == nil ? unknown : .array(others.map { Self.instance("\($0.node)", $0, flags: "sentinel") })
-        // Libraries refuse a replica whose `ROLE` is `master`, and most read from the master where there is none.
+        // Libraries refuse a replica whose `ROLE` reply is that of a primary. Without replicas, most read from the
+        // primary.
         case ("REPLICAS", 3), ("SLAVES", 3): return name == nil ? unknown : .array([])
         case (_, 3) where Self.addressRequests.contains(arguments.shown(1, 32).lowercased()):
             guard name != nil else { return .nullArray }
             if let address = chosen?.address { return .array([.text(address.host), .text("\(address.port)")]) }
-            // Only this sends every library on to the next Sentinel: Predis gives up at a null, and redis-rb at an error.
+            // Only closing the connection makes every library try the next Sentinel. Predis gives up after a null, and
+            // redis-rb after an error.
             client.connection?.endAfterReplies()
             return nil
         default: throw ReplyError.subcommand(arguments)
         }
     }
 
-    /// Health checks look at the first word and the number.
+    /// Implements `SENTINEL CKQUORUM`. Health checks parse the first word of the reply and the number.
     private static func checkQuorum(_ sentinel: Sentinel, hasMaster: Bool) -> Reply {
         let usable = "\(sentinel.heardCount) usable Sentinels."
         guard sentinel.isInTouch else {
@@ -59,7 +61,7 @@ enum SentinelCommands {
         return .raw(ByteBuffer(string: "+OK \(usable) Quorum and failover authorization can be reached\r\n"))
     }
 
-    /// Predis finds the first five fields by their places.
+    /// Describes a node. The order matters, because Predis reads the first five fields by position.
     private static func instance(
         _ name: String, _ offer: Offer?, flags: String, _ further: KeyValuePairs<String, String> = [:]
     ) -> Reply {

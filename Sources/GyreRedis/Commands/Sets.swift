@@ -3,12 +3,11 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// Sets.
 enum Sets {
     static let commands: [Command] =
         [
             Command("sadd", arity: -3, [.write, .denyOOM, .fast]) { arguments, transaction in
-                // One that is there is added anew, so that it outlasts a removal on another side.
+                // An existing member is added again, so that it survives a concurrent removal.
                 let count = try transaction.key.change(.set, byName: true) { set in
                     (2..<arguments.count).count { set.put(arguments[$0]) }
                 }

@@ -98,7 +98,7 @@ enum SiblingCommands {
         }
     }
 
-    /// - Parameter now: the cluster's time if each sibling is to have its remaining TTL, and otherwise nil.
+    /// Builds the reply of `GYRE.GET`. If `now` is set to the cluster time, each sibling includes its remaining TTL.
     private static func siblings(_ response: ClientResponse, _ name: ObjectName, withTTLAt now: WallTime?) -> Reply {
         switch response {
         case .found(let record):

@@ -4,13 +4,13 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The options of `GYRE.GET`, `GYRE.PUT` and `GYRE.DEL`. Pure value.
+/// The options of `GYRE.GET`, `GYRE.PUT` and `GYRE.DEL`.
 struct SiblingOptions {
     static let ofGet: [Keyword] = ["R", "PR", "WITHPTTL"]
     static let ofPut: [Keyword] = ["W", "PW", "TTL", "CONTENTTYPE"]
     static let ofDelete: [Keyword] = ["W", "PW"]
 
-    /// More than any valid quorum or duration has. Only this much of an argument is converted to text.
+    /// Only this much of an argument is converted to text. Every valid quorum or duration is shorter.
     private static let textBytesMax = 256
 
     /// R or W.
@@ -64,7 +64,7 @@ struct SiblingOptions {
 
     private static func metadata(contentType: ByteBuffer) throws(ReplyError) -> VersionMetadata {
         let bytes = contentType.readableBytesView
-        // HTTP returns the content type in a header, which could not carry anything else.
+        // HTTP returns the content type in a header, so it must be valid header text.
         guard let metadata = try? VersionMetadata(contentType: contentType, fields: []),
             String(validating: bytes, as: UTF8.self) != nil, bytes.allSatisfy({ $0 >= 0x20 && $0 != 0x7F })
         else {

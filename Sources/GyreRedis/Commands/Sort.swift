@@ -4,20 +4,21 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// `SORT` and `SORT_RO`. The keys that `BY` and `GET` lead to join the transaction, as those do that a script has not declared.
+/// `SORT` and `SORT_RO`. The keys that `BY` and `GET` refer to are added to the transaction, like the undeclared keys
+/// of a script.
 struct Sort {
     static let commands: [Command] = [
         Self.command("sort", [.write, .denyOOM]), Self.command("sort_ro", .readOnly),
     ]
 
-    /// What the names and weights that one command looks up may take.
+    /// The limit on the total size of the names and weights that one command looks up.
     private static let lookupBytesMax = 64 << 20
 
-    /// What follows `BY` or `GET`.
+    /// The pattern after `BY` or `GET`.
     private enum Pattern {
         case element
         case nothing
-        /// A string or a field, under the key that has the element between these two parts.
+        /// Refers to a string or a hash field. The key consists of the first part, the element and the second part.
         case key(ByteBufferView, ByteBufferView, field: ByteBuffer?)
 
         init(_ text: ByteBuffer, isGet: Bool) {
@@ -93,7 +94,7 @@ struct Sort {
         return .count(values.count)
     }
 
-    /// The elements within `LIMIT`, in order; nil where keys have to be read first.
+    /// Returns the sorted elements within `LIMIT`, or nil if more keys have to be read first.
     private mutating func page(in transaction: inout Transaction) throws -> [ByteBuffer]? {
         let kind = transaction.key.kind ?? .list
         guard [.list, .set, .sorted].contains(kind) else { throw KeyError.wrongType }
@@ -125,7 +126,7 @@ struct Sort {
         return self.isDescending ? page.reversed() : page
     }
 
-    /// The places of the elements, from the lowest weight on.
+    /// Returns the indices of the elements, sorted by ascending weight.
     private mutating func order(_ elements: [ByteBuffer], by weights: [ByteBuffer?]) throws -> [Int] {
         guard !self.isByBytes else {
             try self.charge(weights.reduce(0) { $0 + ($1?.readableBytes ?? 0) })
@@ -145,7 +146,7 @@ struct Sort {
         }
     }
 
-    /// What each pattern makes of each element; nil where keys have to be read first.
+    /// Returns the value of each pattern for each element, or nil if more keys have to be read first.
     private mutating func lookUp(_ patterns: [Pattern], _ elements: [ByteBuffer], in transaction: inout Transaction)
         throws
         -> [ByteBuffer?]?

@@ -1,7 +1,7 @@
 import GyreCausality
 import NIOCore
 
-/// Which members of a sorted set are meant: by their ranks, their scores or their bytes.
+/// A range of members of a sorted set, selected by rank, by score or lexicographically.
 struct SortedRange {
     private enum Bounds {
         case rank(Int64, Int64)
@@ -18,13 +18,13 @@ struct SortedRange {
     private let bounds: Bounds
     private(set) var isReversed = false
     private(set) var hasScores = false
-    /// How many are left out first, and how many are shown; below zero for all.
+    /// The arguments of `LIMIT`. A negative count selects all remaining members.
     private var limit: (offset: Int64, count: Int64) = (0, -1)
 
-    /// What the bounds of a command are.
+    /// How the bounds of a command are interpreted.
     enum By {
         case rank, score, text
-        /// Its options say it, as those of `ZRANGE` do.
+        /// The options decide, as in `ZRANGE`.
         case options
     }
 
@@ -79,13 +79,13 @@ struct SortedRange {
         }
     }
 
-    /// Those of `all` that are meant, in the order that is asked for.
+    /// Returns the members of `all` that are in the range, in the requested order.
     func of(_ all: Ranking) -> [Scored] {
         let found = all[self.ranks(in: all)]
         return self.isReversed ? found.reversed() : found
     }
 
-    /// Their ranks.
+    /// Returns the ranks of the members in the range.
     func ranks(in all: Ranking) -> Range<Int> {
         let (first, end): (Int, Int)
         switch self.bounds {
@@ -105,7 +105,8 @@ struct SortedRange {
         return self.isReversed ? end - skipped - count..<end - skipped : first + skipped..<first + skipped + count
     }
 
-    /// As in Redis, this makes sense where all have the same score.
+    /// Returns the rank of a lexicographic bound. As in Redis, this is meaningful only if all members have the same
+    /// score.
     private static func rank(of bound: TextBound, isLow: Bool, in all: Ranking) -> Int {
         switch bound {
         case .least: 0

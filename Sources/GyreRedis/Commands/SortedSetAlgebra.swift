@@ -3,7 +3,7 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// Sorted sets made of several keys.
+/// Commands that compute a sorted set from other keys.
 enum SortedSetAlgebra {
     private struct Options {
         var weights: [Double]
@@ -12,7 +12,7 @@ enum SortedSetAlgebra {
 
         init(keys: Int) { self.weights = Array(repeating: 1, count: keys) }
 
-        /// Reads `numkeys key [key …]` at `position`, and what follows.
+        /// Parses `numkeys key [key …]` at `position`, and the options after it.
         init(_ operation: SetOperation, _ arguments: Arguments, at position: Int) throws(ReplyError) {
             let count = try arguments.integer(position)
             guard count > 0 else { throw SortedSetAlgebra.noKeys(arguments) }
@@ -86,9 +86,9 @@ enum SortedSetAlgebra {
         operation.apply(to: try Self.inputs(options, in: &transaction), aggregate: options.aggregate).sorted()
     }
 
-    /// The last keys of the command, one for each weight.
+    /// Returns the inputs, which are the last keys of the command. There is one for each weight.
     private static func inputs(_ options: Options, in transaction: inout Transaction) throws -> [StoredOperand] {
-        // A key counts each time that it is named, so it is gone through as often.
+        // A repeated key is processed once for each occurrence, so that work must be limited.
         var (seen, repeatedBytes) = (Set<ObjectName>(), 0)
         for key in transaction.count - options.weights.count..<transaction.count
         where !seen.insert(transaction[key].name).inserted { repeatedBytes += transaction[key].bytes }

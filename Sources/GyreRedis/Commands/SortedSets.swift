@@ -52,7 +52,7 @@ enum SortedSets {
 
     // MARK: - Scores
 
-    /// Adds to a score; whole numbers so that what two sides of a partition add is all there afterwards.
+    /// Adds to a score. An integer is stored as an increment, so that concurrent increments are all preserved.
     private static func increment(
         _ member: ByteBuffer, by change: Double, _ options: AddOptions = AddOptions(), in transaction: inout Transaction
     ) throws -> Reply {
@@ -75,7 +75,7 @@ enum SortedSets {
     private struct AddOptions {
         var (onlyIfNew, onlyIfThere, onlyIfGreater, onlyIfLess) = (false, false, false, false)
         var (countsChanges, increments) = (false, false)
-        /// Where the pairs begin.
+        /// The position of the first score-member pair.
         private(set) var first = 2
 
         init() {}
@@ -117,7 +117,7 @@ enum SortedSets {
             (try arguments.double($0), arguments[$0 + 1])
         }
         if options.increments { return try Self.increment(pairs[0].1, by: pairs[0].0, options, in: &transaction) }
-        // Otherwise the old score is of no interest.
+        // The old score is needed only for options and notifications.
         let compares = options.first > 2 || transaction.events != nil
         var (added, changed) = (0, 0)
         try transaction.key.change(.sorted, byName: true) { set in

@@ -57,7 +57,7 @@ enum StreamGroups {
                 + " to create an empty stream automatically.")
     }
 
-    /// The stream of a subcommand that names a key and one of its groups.
+    /// Returns the stream for a subcommand that names a key and a group. Throws if the group does not exist.
     static func stream(withGroup arguments: Arguments, _ key: inout KeyState) throws -> StreamState {
         let stream = try key.stream()
         guard stream.group(arguments[3]) == nil else { return stream }
@@ -95,7 +95,7 @@ enum StreamGroups {
 
     // MARK: - Claiming
 
-    /// What `XCLAIM` and `XAUTOCLAIM` make of a pending entry.
+    /// Claims pending entries for `XCLAIM` and `XAUTOCLAIM`.
     private struct Claim {
         let reader: GroupReader
         let now: UInt64
@@ -205,7 +205,7 @@ enum StreamGroups {
         var cursor = EntryID.zero
         try reader.change(in: &transaction) { stream, group in
             var looked = 0
-            // As in Redis, one call looks at ten times as many as it may take.
+            // As in Redis, one call examines at most ten times `COUNT` entries.
             let all = stream.pending(in: group.name, from: start).prefix(10 * most).first(most) { [stream] in
                 looked += 1
                 return claim.concerns($0, in: stream)
@@ -224,15 +224,16 @@ struct GroupReader {
         limit:
             "TOOLARGE the stream is too large to record more pending entries; acknowledge some with XACK, "
             + "or trim the stream")
-    /// Each pending entry has both names.
+    /// Names are limited because each pending entry stores both the group's and the consumer's name.
     private static let nameBytesMax = 1_024
-    /// A read that finds nothing writes the consumer's time only after so many milliseconds, so that polling costs few syncs.
+    /// A read that finds nothing updates the consumer's `seenAt` at most once in this many milliseconds, so that
+    /// polling causes few fsyncs.
     private static let seenPause: UInt64 = 1_000
 
     let group: ByteBuffer
     let consumer: ByteBuffer
 
-    /// The group is at `index`, and the consumer behind it.
+    /// Parses the group name at `index` and the consumer name after it.
     init(_ arguments: Arguments, at index: Int) throws(ReplyError) {
         (self.group, self.consumer) = (try Self.name(arguments[index]), try Self.name(arguments[index + 1]))
     }
@@ -252,16 +253,16 @@ struct GroupReader {
         try Self.require(self.group, of: &key, place)
     }
 
-    /// At least what one of its pending entries takes.
+    /// An upper bound of the size of one pending entry of this consumer.
     var pendingBytes: Int { 64 + self.group.readableBytes + self.consumer.readableBytes }
 
-    /// For how many of them the stream has room, beside the consumer itself and a longer header.
+    /// Returns how many more pending entries fit into the stream, leaving room for the consumer and a longer header.
     func room(in stream: StreamState) -> Int {
         max(0, (stream.bytesMax - stream.bytes - (64 << 10)) / self.pendingBytes)
     }
 
-    /// Changes a stream that has the group, and notes that the consumer was there. `body` says whether the consumer got entries, or throws before it
-    /// changes anything.
+    /// Changes a stream that has the group, and records the consumer's activity. `body` returns whether the consumer
+    /// received entries. If it throws, it must do so before changing anything.
     func change(
         _ key: Int = 0, in transaction: inout Transaction, _ body: (inout StreamState, GroupCursor) throws -> Bool
     ) throws {

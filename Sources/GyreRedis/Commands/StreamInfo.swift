@@ -89,7 +89,7 @@ enum StreamInfo {
         }
     }
 
-    /// Clients expect the two figures of Redis's tree, which Gyre does not have.
+    /// Returns the general fields of `XINFO STREAM`. Gyre has no radix tree, but clients expect its two fields.
     private static func summary(of stream: StreamState) -> Fields {
         [
             ("length", .count(stream.count)), ("radix-tree-keys", .count(min(1, stream.count))),

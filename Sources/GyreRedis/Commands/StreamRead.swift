@@ -3,31 +3,32 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// `XREAD` and `XREADGROUP`. A blocked client runs the same value again and again.
+/// `XREAD` and `XREADGROUP`. A blocked client keeps one instance and runs it repeatedly.
 struct StreamRead {
     static let commands = [Self.command("xread", arity: -4, .readOnly), Self.command("xreadgroup", arity: -7, .write)]
 
-    /// The most entries, pending ones included, that one command goes through in streams that it has named before.
+    /// The maximum number of entries, including pending ones, that one command scans in streams that it names
+    /// repeatedly.
     private static let repeatedWorkMax = 100_000
 
     /// Where the reading of one stream begins.
     private enum Start {
         case after(EntryID)
-        /// `$` and `+`, until the stream was looked at.
+        /// The IDs `$` and `+`, until the first read resolves them.
         case end, lastEntry
-        /// `>`.
+        /// The ID `>`.
         case undelivered
     }
 
-    /// How long it waits, 0 for ever; nil without `BLOCK`.
+    /// The timeout of `BLOCK`, where 0 means no timeout. Nil without `BLOCK`.
     private(set) var seconds: Double?
     private var most = Int.max
     private var reader: GroupReader?
     private var keepsPending = true
-    /// The positions of its keys among the arguments.
+    /// The positions of the keys among the arguments.
     private var keys = 0..<0
     private var starts: [Start] = []
-    /// How many pending entries the reading of the last stream has passed over.
+    /// The number of pending entries that were skipped while reading the latest stream.
     private var passedCount = 0
 
     private static func command(_ name: String, arity: Int, _ flags: Command.Flags) -> Command {
@@ -92,7 +93,7 @@ struct StreamRead {
         }
     }
 
-    /// The null array where there is nothing to read.
+    /// Reads the streams. Returns the null array if there is nothing to read.
     mutating func run(in transaction: inout Transaction, hasWaited: Bool = false) throws -> Reply {
         for key in 0..<transaction.count {
             try self.reader?.requireGroup(of: &transaction[key], " in XREADGROUP with GROUP option")
@@ -132,7 +133,7 @@ struct StreamRead {
         return found.isEmpty ? .nullArray : .keyed(found)
     }
 
-    /// Nil where the stream is left out of the reply.
+    /// Returns the entries of one stream, or nil if the stream is omitted from the reply.
     private mutating func entries(of key: Int, in transaction: inout Transaction) throws -> [Reply]? {
         if let reader = self.reader {
             guard case .after(let id) = self.starts[key] else {
@@ -195,7 +196,7 @@ struct StreamRead {
 }
 
 extension Sequence {
-    /// The first so many elements that are wanted, in one pass.
+    /// Returns up to `most` of the first elements that satisfy `isWanted`, in one pass.
     func first(_ most: Int, where isWanted: (Element) -> Bool) -> [Element] {
         var (found, rest) = ([Element](), self.makeIterator())
         while found.count < most, let next = rest.next() { if isWanted(next) { found.append(next) } }

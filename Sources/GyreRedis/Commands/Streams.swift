@@ -30,7 +30,7 @@ enum Streams {
             throw ReplyError.arity(arguments)
         }
         let text = arguments.shown(trim.end, 64)
-        // `5-*` leaves the second number to the server.
+        // An ID such as `5-*` lets the server choose the sequence number.
         let hasOpenEnd = text.hasSuffix("-*")
         let wanted = text == "*" ? nil : try EntryID(ByteBuffer(string: hasOpenEnd ? text.dropLast() + "0" : text))
         guard hasOpenEnd || wanted != .zero else {
@@ -45,7 +45,7 @@ enum Streams {
         guard id >= least else {
             throw ReplyError("ERR The ID specified in XADD is equal or smaller than the target stream top item")
         }
-        // The room beyond the limit of other collections is for consumers.
+        // The space above the ordinary collection limit is reserved for consumer groups.
         let bytesMax = transaction.key.collectionBytesMax
         let before = transaction.key.bytes + arguments.keptBytes > bytesMax ? transaction : nil
         try transaction.changeStream { $0.add(StreamValue.Entry(id: id, fields: arguments.from(trim.end + 1))) }
@@ -58,13 +58,15 @@ enum Streams {
         return .text(id.text)
     }
 
-    /// Its lowest 32 bits are those of the node's identity, so two sides that go on from the same entry do not meet under one ID.
+    /// Generates an ID. Its lowest 32 bits come from the node's identity, so that two nodes that continue from the same
+    /// entry do not generate the same ID.
     private static func automaticID(from least: EntryID, in transaction: inout Transaction) -> EntryID {
         let (now, nodeBits) = (transaction.key.now, transaction.node.rawValue & 0xFFFF_FFFF)
         guard now <= least.milliseconds else { return EntryID(milliseconds: now, sequence: nodeBits) }
-        // Java's clients read both numbers as signed ones.
+        // Java clients parse both parts of an ID as signed numbers.
         if least.sequence < 1 << 62 {
-            // While the stream is ahead of the clock, one node has the time to change sides.
+            // Use a random step while the stream is ahead of the clock, because one node could then write on both sides
+            // of a network partition.
             let step = 1 + (now < least.milliseconds ? transaction.random.below(1 << 16) : 0)
             return EntryID(milliseconds: least.milliseconds, sequence: (least.sequence >> 32 + step) << 32 | nodeBits)
         }
@@ -129,9 +131,9 @@ extension Reply {
     }
 }
 
-/// The names of entries as commands have them.
+/// Parses entry IDs in command arguments.
 extension EntryID {
-    /// `sequence` stands for a number that is left out.
+    /// Parses an ID. `sequence` is used if the text has no sequence number.
     init(_ text: ByteBuffer, sequence: UInt64 = 0) throws(ReplyError) {
         let parts =
             text.readableBytes > 41
@@ -142,7 +144,7 @@ extension EntryID {
         self.init(milliseconds: first, sequence: second)
     }
 
-    /// An end of a range; one with a bracket in front is outside of it.
+    /// Parses a bound of a range. A leading `(` makes the bound exclusive.
     init(bound text: ByteBuffer, isLow: Bool) throws(ReplyError) {
         switch Keyword(text) {
         case "-": self = .zero
@@ -158,10 +160,10 @@ extension EntryID {
     }
 }
 
-/// The options of `XADD` and `XTRIM`. What Redis may do roughly is done exactly.
+/// The options of `XADD` and `XTRIM`. Approximate trimming (`~`) is performed exactly.
 private struct StreamTrim {
     private(set) var mustExist = false
-    /// The first argument that is no option.
+    /// The position of the first argument that is not an option.
     private(set) var end = 2
     private var countMax: Int64?
     private var least: EntryID?
@@ -203,7 +205,7 @@ private struct StreamTrim {
 
     private var trims: Bool { self.countMax != nil || self.least != nil }
 
-    /// Says how many it has removed.
+    /// Trims the stream, and returns the number of removed entries.
     func apply(in transaction: inout Transaction) throws -> Int {
         guard self.trims else { return 0 }
         let count = try transaction.changeStream { stream in

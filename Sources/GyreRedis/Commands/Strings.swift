@@ -4,9 +4,9 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Strings and counters. What two sides of a partition have added to a counter is all in the sum afterwards.
+/// Strings and counters. Increments made on both sides of a network partition are all included after it heals.
 enum Strings {
-    /// The flags that all commands have which store an argument.
+    /// The flags of all commands that store an argument as a value.
     private static let stores: Command.Flags = [.write, .denyOOM, .storesArgument]
 
     static let commands: [Command] = [
@@ -99,7 +99,8 @@ enum Strings {
         .get(GetRequest(name: name))
     }
 
-    /// Nil where what is there decides what is done.
+    /// Returns the put for an unconditional `SET`, or nil if the command needs the current value or its expiry has
+    /// passed.
     @Sendable private static func plainSet(_ arguments: Arguments, _ name: ObjectName, _ client: Client) throws
         -> ClientRequest?
     {
@@ -140,7 +141,7 @@ enum Strings {
             })
     }
 
-    /// With `onlyIfNew` it stores all values or none.
+    /// Implements `MSET` and `MSETNX`. With `onlyIfNew`, either all values are stored or none.
     private static func setMany(onlyIfNew: Bool) -> Command.DataHandler {
         { arguments, transaction in
             guard arguments.count % 2 == 1 else { throw ReplyError.arity(arguments) }
@@ -155,7 +156,7 @@ enum Strings {
         }
     }
 
-    /// `GETEX`, whose options are those of `SET` about the TTL, and `PERSIST`.
+    /// Implements `GETEX`, which accepts the expiry options of `SET`, and `PERSIST`.
     @Sendable private static func getAndExpire(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply
     {
         guard arguments.count > 2 else { return .value(try transaction.key.string()) }
@@ -193,7 +194,7 @@ extension KeyState {
 }
 
 extension Transaction {
-    /// What `SET` does. An expiry in the past deletes the key.
+    /// Stores a string as `SET` does. An expiry in the past deletes the key.
     fileprivate mutating func store(_ value: ByteBuffer, expiry: UInt64? = nil, key: Int = 0) throws {
         if let expiry, self[key].isPast(expiry) { return self.delete(key: key) }
         try self[key].put(value, expiry: expiry)
@@ -202,7 +203,7 @@ extension Transaction {
     }
 }
 
-/// What may follow key and value of a `SET`.
+/// The options of `SET`.
 private struct SetOptions {
     /// In milliseconds since 1970.
     var expiry: UInt64?
@@ -212,7 +213,7 @@ private struct SetOptions {
     /// The value that the key must have (`IFEQ`).
     var expected: ByteBuffer?
 
-    /// Whether it makes no difference what is there.
+    /// Whether the command is independent of the key's current value.
     var isUnconditional: Bool {
         self.expected == nil && !(self.keepsTTL || self.onlyIfNew || self.onlyIfThere || self.returnsOld)
     }

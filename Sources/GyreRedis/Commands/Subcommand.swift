@@ -1,7 +1,7 @@
 import NIOCore
 
 /// A subcommand such as `CLIENT KILL`. `HELP`, `COMMAND LIST`, the statistics and errors about the number of arguments
-/// are derived from its syntax. Pure value.
+/// are derived from its syntax.
 struct Subcommand {
     /// The name in upper case, the required arguments, and then the optional ones in square brackets.
     let syntax: Substring
@@ -125,7 +125,7 @@ struct Subcommand {
     /// In lower case.
     var name: String { self.syntax.prefix { $0 != " " }.lowercased() }
 
-    /// Whether that many words may be right, the command and the subcommand included.
+    /// Whether the syntax allows `count` words, including the command and the subcommand.
     private func accepts(_ count: Int) -> Bool {
         let required = 1 + self.syntax.prefix { $0 != "[" }.split(separator: " ").count
         return self.syntax.contains("[") ? count >= required : count == required
@@ -151,7 +151,7 @@ struct Subcommand {
 }
 
 extension Command.Handler {
-    /// The same handler, which also answers `HELP` if the command has subcommands.
+    /// Wraps the handler so that it also answers `HELP`, if the command has subcommands.
     func answeringHelp(of command: String) -> Command.Handler {
         guard !Subcommand.all(of: command).isEmpty else { return self }
         switch self {

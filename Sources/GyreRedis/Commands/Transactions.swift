@@ -4,9 +4,10 @@ import GyreData
 import GyreMessages
 package import NIOCore
 
-/// `MULTI` and what belongs to it.
+/// `MULTI`, `EXEC`, `WATCH` and related commands.
 ///
-/// An `EXEC` is one transaction. Where it cannot be, one with watched keys is refused, and any other runs in parts.
+/// An `EXEC` runs as one transaction. If that is not possible, it is refused if it has watched keys, and otherwise runs
+/// in parts.
 enum Transactions {
     private static let flags: Command.Flags = [.noScript, .anytime, .fast]
 
@@ -44,7 +45,7 @@ enum Transactions {
         .client("exec", arity: 1, [.noScript, .anytime, .notQueued]) { _, client in
             guard let queue = client.state.queue.take() else { throw ReplyError("ERR EXEC without MULTI") }
             let watch = client.state.watch.take()
-            // What has waited for `EXEC` counts for its commands from now on.
+            // Release the queue's memory, which is charged to the running commands from now on.
             client.chargeQueue()
             guard watch?.isExpired != true else {
                 throw ReplyError(
@@ -65,23 +66,22 @@ enum Transactions {
     ]
 }
 
-/// What a client has sent between `MULTI` and `EXEC`. Pure value.
+/// The commands that a client has sent between `MULTI` and `EXEC`.
 package struct QueuedCommands {
     fileprivate static let countMax = 65_536
     fileprivate static let bytesMax = 64 << 20
-    /// How long they and the watched keys are kept once they take more than `Reservation.freeBytes`.
+    /// How long queued commands and watched keys are kept once they use more than `Reservation.freeBytes`.
     static let openMost = TimeSpan.seconds(60)
 
     fileprivate var commands: [Call] = []
     fileprivate var bytes = 0
-    /// What they take in memory.
+    /// The memory used by the commands.
     private(set) var keptBytes = 0
-    /// Whether one of them was refused; then `EXEC` does nothing, and none is kept.
+    /// Whether a command was refused. If so, `EXEC` fails, and no commands are kept.
     var isBroken = false { didSet { (self.commands, self.keptBytes) = ([], 0) } }
-    /// The database that a `SELECT` among them goes to: what follows needs its permissions there.
+    /// The database that a queued `SELECT` switches to. The permissions of later commands are checked against it.
     package fileprivate(set) var bucket: ByteBuffer?
 
-    /// How many there are.
     package var count: Int { self.commands.count }
 
     fileprivate mutating func append(_ call: Call) throws(ReplyError) {
@@ -102,21 +102,21 @@ package struct QueuedCommands {
 }
 
 extension Command {
-    /// The database that a `SELECT` goes to; nil for any other command.
+    /// Returns the database that a `SELECT` switches to, or nil for any other command.
     fileprivate func selects(_ arguments: Arguments) -> Int? {
         self.name == "select" ? try? arguments.database(1) : nil
     }
 }
 
 extension Client {
-    /// Its watch, which begins now if it has none.
+    /// The client's watch, which is created on first use.
     var watch: Watch {
         let watch = self.state.watch ?? Watch(self.service.watches)
         self.state.watch = watch
         return watch
     }
 
-    /// Keeps a command for `EXEC`.
+    /// Queues a command for `EXEC`.
     func enqueue(_ command: Command, _ arguments: Arguments) throws {
         guard !command.flags(for: arguments).contains(.noMulti) else {
             let name = command.name == "client" ? "client \(arguments.shown(1, 16))" : command.name
@@ -132,7 +132,7 @@ extension Client {
         self.reply(.simple("QUEUED"))
     }
 
-    /// Lets go of what it has queued and watched. The watch that is left in its place makes `EXEC` fail.
+    /// Discards the queued commands and the watched keys. The expired watch that replaces them makes `EXEC` fail.
     func expireTransaction() {
         self.state.queue?.isBroken = true
         self.state.watch = nil
@@ -140,9 +140,10 @@ extension Client {
         self.chargeQueue()
     }
 
-    // MARK: - In isolation
+    // MARK: - Running as one transaction
 
-    /// The commands as one transaction; nil where each runs by itself, which is never so with a watch.
+    /// Returns the commands as one transaction, or nil if they must run individually. With a watch, it never returns
+    /// nil.
     fileprivate func isolate(_ commands: [Call], _ watch: Watch?) throws -> Batch? {
         guard !commands.contains(where: { $0.command.flags(for: $0.arguments).contains(.notIsolated) }) else {
             precondition(watch == nil, "a command that cannot be isolated was queued after WATCH")
@@ -170,17 +171,17 @@ extension Client {
             throw ReplyError(
                 "EXECABORT a transaction that uses WATCH can access at most \(TransactionLimits.keysMax) keys")
         }
-        // Scripts take locks in any case, and together they write each key once.
+        // Scripts take locks in any case, and in one batch they write each key only once.
         if batch.names.count == 1 || batch.hasScript && batch.names.count <= Executor.leasesMax { return batch }
         guard !batch.names.isEmpty else { return nil }
-        // Such a command is split by itself.
+        // A command with too many keys is split when it runs individually.
         for case .command(_, _, let names) in parts where names.count > TransactionLimits.keysMax { return nil }
         if self.service.host.commitsAtomically(batch.names) { return batch }
         self.service.host.count(.notAtomic)
         return nil
     }
 
-    /// Gives isolated commands their place in the pipeline. Those of an `EXEC` reply in an array.
+    /// Adds a batch to the pipeline. If `isExec` is set, the replies are sent as one array.
     func enter(_ batch: Batch, isExec: Bool, bytes: Int) {
         batch.rememberScripts()
         let operation: OperationKind = batch.hasScript ? .other : .put
@@ -188,7 +189,7 @@ extension Client {
             return
         }
         let (hasLater, delaysMessages) = (batch.hasLater, self.filling == nil && self.delayMessages())
-        // Such commands may change the client's state, and their replies come right behind.
+        // Commands that run after the commit may change the client's state, and their replies must follow directly.
         if hasLater { self.isPaused = true } else if delaysMessages { pending.releasesMessages = true }
         self.schedule(
             pending,
@@ -219,7 +220,7 @@ extension Client {
         self.noteWaiting(pending, joinable: mayJoin ? joinable : nil)
     }
 
-    /// Replies to the commands of an isolated `EXEC`, and runs those that were left for afterwards.
+    /// Sends the replies of an isolated `EXEC`, and runs the commands that were deferred until after the commit.
     private func reply(to batch: Batch, _ replies: [Reply], bytes: Int, then: @escaping () -> Void) {
         self.walk(replies.indices, keeping: replies.reduce(bytes) { $0 + $1.bytesExpected }, then: then) { place in
             if case .later = batch.parts[place] {
@@ -241,12 +242,12 @@ extension Client {
         do { try self.dispatch(call.command, call.arguments) } catch { self.reply(Reply(thrown: error)) }
     }
 
-    // MARK: - In steps
+    // MARK: - Yielding between commands
 
-    /// Whether it has left more replies unread than there is memory left. It is disconnected if it reads none.
+    /// Whether the client's unread replies exceed the free memory. A client that reads none of them is disconnected.
     private var isBehind: Bool { self.isConnected && self.unreadBytes > self.service.memory.left }
 
-    /// Goes on when others have been served, and the client is not behind. So many bytes count in the memory until then.
+    /// Calls `then` after other clients have been served and the client has caught up. `bytes` stay charged until then.
     private func pause(keeping bytes: Int = 0, then: @escaping () -> Void) {
         let service = self.service
         func look() {
@@ -264,7 +265,7 @@ extension Client {
         service.host.goOnLater(look)
     }
 
-    /// Does a step for each command of an `EXEC`, with pauses where that takes long or its replies pile up.
+    /// Calls `step` for each command of an `EXEC`, and pauses if that takes too long or unread replies pile up.
     private func walk(
         _ places: Range<Int>, keeping bytes: Int, then: @escaping () -> Void, step: @escaping (Int) -> Void
     ) {
@@ -277,9 +278,9 @@ extension Client {
         then()
     }
 
-    // MARK: - Each by itself
+    // MARK: - Running commands individually
 
-    /// Begins the commands of an `EXEC` that is not isolated, and replies to them together.
+    /// Starts the commands of an `EXEC` that is not isolated. Their replies are sent as one array.
     fileprivate func runEach(_ commands: [Call], bytes: Int) {
         let (stages, delaysMessages) = (ExecStages(), self.delayMessages())
         self.reply(.header(commands.count))
@@ -295,7 +296,7 @@ extension Client {
         }
     }
 
-    /// A command of such an `EXEC` is over.
+    /// Records that a command of a non-isolated `EXEC` has finished.
     func noteEnd(of command: PendingCommand, _ reply: Reply, in stages: ExecStages) {
         if command.access.isWrite, reply.isFailure { stages.hasFailed = true }
         stages.noteEnd()

@@ -3,7 +3,8 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// `WAIT` and `WAITAOF`. A write is on W nodes before its reply, and nobody reports further copies, so there is nothing else to wait for.
+/// `WAIT` and `WAITAOF`. A write is on W nodes before it is acknowledged, and further copies are not reported. These
+/// commands therefore wait only for the client's earlier writes to finish.
 enum Wait {
     static let commands: [Command] = [
         .client("wait", arity: 3, [.noScript, .feedsConsumers]) { arguments, client in
@@ -22,7 +23,8 @@ enum Wait {
         },
     ]
 
-    /// Replies, once the client's earlier writes are over, by the number of nodes that have each of them for certain.
+    /// Waits for the client's earlier writes, and then replies based on the number of copies that each is known to
+    /// have.
     private static func countCopies(_ arguments: Arguments, _ client: Client, reply: @escaping (Int) -> Reply) throws
         -> Reply?
     {
@@ -40,17 +42,17 @@ enum Wait {
     }
 }
 
-/// What `WAIT` has to know of the writes of one connection. Pure value.
+/// What `WAIT` needs to know about the writes of one connection.
 struct WrittenBuckets {
-    /// With so many, every bucket counts as written.
+    /// Once this many buckets have been written, every bucket counts as written.
     private static let countMax = 32
 
     private var buckets: [ByteBuffer] = []
     /// The distinct values of W that commands have specified themselves.
     private var explicitWrites: [QuorumSize] = []
-    /// How often `WAIT` has come.
+    /// The number of `WAIT` commands received.
     private(set) var waitsBegun = 0
-    /// The last `WAIT` that may follow a write of unknown outcome; 0 for none.
+    /// The number of the last `WAIT` that may follow a write with an unknown outcome, or 0 if there is none.
     private var doubtedUntil = 0
 
     mutating func note(_ bucket: ByteBuffer) {
@@ -60,12 +62,12 @@ struct WrittenBuckets {
 
     mutating func note(_ names: some Sequence<ObjectName>) { for name in names { self.note(name.bucket) } }
 
-    /// A write that may have its own W has ended.
+    /// Records the W of a finished write, if the command has specified one.
     mutating func note(writes: QuorumSize) {
         if writes != .standard, !self.explicitWrites.contains(writes) { self.explicitWrites.append(writes) }
     }
 
-    /// A write has ended with this error.
+    /// Records a failed write, which was preceded by `waits` `WAIT` commands.
     mutating func note(failure: Reply, behindWaits waits: Int) {
         guard failure.code == "UNKNOWN" || failure.code == "TIMEOUT" else { return }
         self.doubtedUntil = max(self.doubtedUntil, waits + 1)
@@ -76,7 +78,8 @@ struct WrittenBuckets {
         return self.waitsBegun
     }
 
-    /// The least W of the buckets and the commands; of the selected one where nothing was written.
+    /// Returns the lowest W of the written buckets and the commands. If nothing was written, the selected bucket is
+    /// used.
     fileprivate func copies(forWait number: Int, by report: BucketReport, selected: ByteBuffer) -> Int {
         guard number > self.doubtedUntil else { return 0 }
         let sizes =

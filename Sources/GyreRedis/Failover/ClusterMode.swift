@@ -2,12 +2,12 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// What cluster mode means for one connection. Pure value.
+/// The cluster mode state of one connection.
 struct ClusterSession {
     /// A listing that was refused because the client's map may be outdated.
     struct RefusedListing {
         let mapVersion: UInt64
-        /// How many maps the node had given to clients.
+        /// The number of maps that the node had given to clients at the time of the refusal.
         let mapsGiven: UInt64
         /// When the client must have reloaded its map and repeated the command.
         let deadline: Instant
@@ -15,7 +15,7 @@ struct ClusterSession {
 
     /// Whether the node runs with `--resp-cluster on`.
     let isOffered: Bool
-    /// The version of the node's slot map that the client is assumed to know, at first the one when it connected.
+    /// The version of the slot map that the client is assumed to know. Initially, the version when it connected.
     var mapVersion: UInt64
     var refusedListing: RefusedListing?
     /// Whether the client has sent `GYRE.STANDALONE`.
@@ -51,7 +51,7 @@ final class ClusterMode {
     private static let reloadTimeMax = TimeSpan.seconds(10)
 
     private unowned let service: RedisService
-    /// The listing node comes first. Empty while this node reaches too few others to know.
+    /// The nodes that hold slots, listing node first. Empty while this node reaches too few other nodes.
     private(set) var holders: [SlotHolder] = []
     private(set) var map = SlotMap([])
     /// Counts the changes of `map`.
@@ -80,20 +80,22 @@ final class ClusterMode {
     /// Changes when this node gains slots, which makes valkey-glide repeat its scan of the node. 0 without slots.
     var localEpoch: UInt64 { self.localHolder.map { $0.since &+ self.gainedInVersion } ?? 0 }
 
-    /// Why clients must not use this node's map. A node that has just started may not have heard from all others yet.
+    /// Why clients must not use this node's map, if they must not. A node that has just started may not have heard from
+    /// all others yet.
     var refusal: ReplyError? {
         guard self.localHolder != nil else { return self.service.lacksQuorum ? Self.noQuorum : Self.noSlots }
         return self.missesListingNode ? Self.incompleteMap : nil
     }
 
-    /// The map for a client. An error sends the client on to the next node, whereas it would adopt an empty map.
+    /// Returns the map for a client, or throws. An error makes the client try the next node, whereas it would adopt an
+    /// empty map.
     func giveMap() throws(ReplyError) -> SlotMap {
         if let refusal = self.refusal { throw refusal }
         self.mapsGiven += 1
         return self.map
     }
 
-    /// `offers` are those of the nodes to which clients may be sent.
+    /// Recomputes the map. `offers` are the offers of the nodes to which clients may be sent.
     func update(_ offers: [Offer]) {
         let holders = offers.slotHolders
         let named = Set(offers.compactMap(\.listingNode))
@@ -131,7 +133,7 @@ final class ClusterMode {
         guard client.state.cluster.isOn else { return true }
         let block = (pattern.flatMap(Self.slot(ofPattern:)) ?? 0) / SlotMap.slotsPerBlock
         let isLocal = self.map.node(ofBlock: block) == self.service.host.nodeID
-        // Other nodes' maps still contain a node that only misses the listing node, so its empty replies are needed.
+        // A node that only lacks the listing node is still in other nodes' maps, so it must keep giving empty replies.
         if isLocal || self.localHolder == nil, let refusal = self.refusal { throw refusal }
         if isLocal { return true }
         self.noteReload(of: client)
@@ -191,7 +193,8 @@ final class ClusterMode {
 
     func removeListener(_ client: Client) { self.listeners[client.state.number] = nil }
 
-    /// Without `MOVED` replies, this is the only way to tell a client that a node has returned.
+    /// Tells listeners that the map has changed. Without `MOVED` replies, a client cannot otherwise learn that a node
+    /// has returned.
     private func notify() {
         self.isNotificationDue = false
         // Clients ignore a number that they have seen, so all nodes use the same number for the same map.

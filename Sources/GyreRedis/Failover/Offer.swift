@@ -1,31 +1,31 @@
 import GyreBase
 import NIOCore
 
-/// Where Redis clients reach a node. Pure value.
+/// Where Redis clients reach a node.
 package struct RedisAddress: Equatable, Sendable {
     let host: String
     let port: UInt16
 
-    /// An IPv6 address has no brackets.
+    /// `host` has no brackets, even if it is an IPv6 address.
     package init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
 }
 
-/// What a node tells the others about its service to Redis clients. Pure value.
+/// What a node tells the others about its service to Redis clients.
 struct Offer: Equatable {
-    // On the wire; never renumber.
+    // Whether the node accepts clients. The raw values are sent on the wire, so never change them.
     enum Standing: UInt8 {
-        /// It takes no clients.
+        /// The node accepts no clients.
         case closed = 0
-        /// It has just started, joins or leaves, and gets clients only where no node is open.
+        /// The node has just started, or is joining or leaving. It gets clients only if no node is open.
         case reserve = 1
         case open = 2
     }
 
-    /// What the node is to Redis Cluster clients.
+    /// The node's role for Redis Cluster clients.
     enum ClusterRole: Equatable {
-        /// It runs without `--resp-cluster on`.
+        /// The node runs without `--resp-cluster on`.
         case standalone
-        /// It is starting, joining, leaving, stopping or degraded.
+        /// The node is starting, joining, leaving, stopping or degraded.
         case withoutSlots
         /// `since` is a cluster time in milliseconds, and never 0.
         case holdsSlots(since: UInt64)
@@ -40,11 +40,11 @@ struct Offer: Equatable {
     let node: NodeID
     let standing: Standing
     let address: RedisAddress
-    /// Whether it syncs a write before it acknowledges it.
+    /// Whether the node fsyncs a write before acknowledging it.
     let syncs: Bool
-    /// Whether it knows that some client has sent `SENTINEL`.
+    /// Whether the node knows that a client has sent `SENTINEL`.
     let isAsked: Bool
-    /// Whether it sends its offer with every beat. If not, its silence means nothing.
+    /// Whether the node repeats its offer with every heartbeat. If not, its silence does not indicate a failure.
     var beats = true
     var clusterRole = ClusterRole.standalone
     /// The listing node, as a node in cluster mode sees it.
@@ -131,11 +131,11 @@ extension Offer {
 }
 
 extension [Offer] {
-    /// The node for the clients on a host, by rendezvous hashing: nodes that know the same offers agree without a word, and a node that comes or
-    /// goes moves no host but its own.
+    /// Chooses the node for the clients on a host by rendezvous hashing. Nodes that know the same offers agree without
+    /// communicating, and adding or removing a node moves only that node's hosts.
     func choice(for clientHost: String) -> Offer? {
         func isLoopback(_ host: String) -> Bool { host.hasPrefix("127.") || host == "::1" || host == "localhost" }
-        // That is how a node that listens on `::` sees an IPv4 client.
+        // A node that listens on `::` sees IPv4 clients with this prefix.
         let host = clientHost.hasPrefix("::ffff:") ? String(clientHost.dropFirst(7)) : clientHost
         let listingNode = self.slotHolders.first?.node
         func rank(_ offer: Offer) -> (Int, Int, UInt8, UInt64) {

@@ -2,7 +2,7 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// What a node was started with, as far as its Redis clients are told. Pure value.
+/// The startup settings that a node reports to Redis clients.
 package struct SentinelSettings: Sendable {
     let cluster: String
     let address: RedisAddress?
@@ -19,31 +19,35 @@ package struct SentinelSettings: Sendable {
     }
 }
 
-/// Knows which nodes take Redis clients, and tells subscribers when theirs changes. It does nothing until it has settings.
+/// Tracks which nodes accept Redis clients, and notifies subscribers when their node changes. It does nothing until
+/// `settings` is set.
 ///
-/// Each node sends its `Offer` when that changes, and with every beat. Silence is counted in the node's own beats, not in time, so that one that was
-/// paused does not take all others for dead. In a large cluster, a node repeats its offer only to a few peers in turn, and
-/// membership decides whether it is silent.
+/// Each node sends its `Offer` when it changes, and with every heartbeat ("beat"). A peer's silence is counted in this
+/// node's own beats instead of in time, so that a paused node does not consider all others dead. In a large cluster, a
+/// node repeats its offer only to a few peers in turn, and membership decides whether it is silent.
 final class Sentinel {
-    /// How long a silent node is still named, at most.
+    /// The longest time for which clients are still sent to a silent node.
     static var downAfter: TimeSpan { Self.beat * Int64(Self.beatsUntilDown) }
     private static let beat = TimeSpan.milliseconds(500)
-    /// A node that is cut off must doubt itself before it gives up the others, or it would call their clients to itself.
+    /// An isolated node must doubt itself before it declares the others down, or it would redirect their clients to
+    /// itself.
     private static let (beatsUntilDoubt, beatsUntilDown) = (4, 6)
-    /// So long a node serves before it takes clients from others: one that fails at every start gets none.
+    /// How long a node must serve before it takes clients from other nodes. A node that fails at every start thus gets
+    /// none.
     private static let beatsUntilOpen = 6
 
     private unowned let service: RedisService
     var settings: SentinelSettings?
-    /// Whether some client of the cluster has sent `SENTINEL`. Until then `PSUBSCRIBE *` hears of no switch, which its application would not expect.
+    /// Whether any client of the cluster has sent `SENTINEL`. Until then, switch messages are not delivered to patterns
+    /// such as `*`, whose applications would not expect them.
     var isAsked = false
-    /// The nodes to which clients may be sent, this one included; none while it hears too few others to know.
+    /// The nodes to which clients may be sent, including this one. Empty while this node hears from too few others.
     private(set) var offers: [Offer] = []
-    /// What subscribers were last told by; never empty again.
+    /// The offers on which the last notification of subscribers was based. Once set, this is never empty.
     private var announced: [Offer] = []
     private var localOffer: Offer?
     private var peers: [NodeID: (offer: Offer, silentBeats: Int)] = [:]
-    /// Members that may have acknowledged a write for this node, and have not said that they sync first.
+    /// The members that may have acknowledged a write for this node, and have not reported that they fsync first.
     private var unsynced: Set<NodeID> = []
     private var servedBeats = 0
     /// Whether the node was paused for so long that its peers may have reassigned its slots.
@@ -57,18 +61,18 @@ final class Sentinel {
         self.rotation = Rotation(after: service.host.nodeID)
     }
 
-    /// The names of the one master.
+    /// The service names under which clients can look up their node.
     var names: [String] { (self.settings.map { [$0.cluster] } ?? []).filter { $0 != "mymaster" } + ["mymaster"] }
     /// How many nodes, this one included, may acknowledge a write that is not synced.
     var unsyncedCount: Int { self.unsynced.count + (self.settings?.syncs ?? false ? 0 : 1) }
-    /// How many nodes, this one included, it has heard from lately.
+    /// The number of nodes heard from recently, including this one.
     var heardCount: Int {
         1 + self.service.host.peerCount - self.peers.values.count { $0.silentBeats >= Self.beatsUntilDoubt }
     }
-    /// Whether it hears enough nodes for a read.
+    /// Whether this node hears from enough nodes for a read quorum.
     var isInTouch: Bool {
         let host = self.service.host
-        // A node that is cut off finds itself isolated before its membership has declared the first peer dead.
+        // An isolated node detects its isolation before membership has declared the first peer dead.
         return self.heardCount >= host.nodesNeeded && !(self.service.isLargeCluster && host.isIsolated)
     }
 
@@ -88,7 +92,7 @@ final class Sentinel {
         let previous = self.localOffer
         self.review()
         self.hasMissedBeats = false
-        // A changed offer has just been sent to all.
+        // A changed offer has already been sent to all peers by `review`.
         if self.localOffer == previous { self.repeatOffer() }
     }
 
@@ -105,7 +109,7 @@ final class Sentinel {
         guard self.settings != nil else { return }
         if self.peers[node] == nil { self.unsynced.insert(node) }
         self.review()
-        // The peer's offer was dropped if it came while the link was closed, and no beat may follow it.
+        // An offer that arrived while the link was closed was dropped, and the peer may not repeat it.
         self.send(to: node, wantsReply: self.service.isLargeCluster)
     }
 
@@ -115,7 +119,8 @@ final class Sentinel {
     }
 
     func receive(_ message: ByteBuffer, from node: NodeID) {
-        // An older node hands on whatever a client publishes on this channel. And one that was killed may be heard after its link has closed.
+        // An older node forwards anything that a client publishes on this channel. Also, a message from a killed node
+        // may arrive after its link has closed.
         guard self.service.host.hasLink(to: node, format: .streams),
             let (offer, wantsReply) = Offer.decode(message, from: node)
         else { return }
@@ -123,13 +128,13 @@ final class Sentinel {
         if offer.syncs { self.unsynced.remove(node) } else { self.unsynced.insert(node) }
         if offer.isAsked { self.isAsked = true }
         if old?.offer != offer || old?.silentBeats ?? 0 >= Self.beatsUntilDoubt { self.review() }
-        // It has dropped what came before its own link was open.
+        // The peer has dropped any offer that arrived before its side of the link was open.
         if old == nil || wantsReply { self.send(to: node) }
     }
 
     // MARK: - Decisions
 
-    /// Looks at the node and its peers anew, and tells whom a change concerns.
+    /// Recomputes the offers, and notifies the peers and subscribers that a change affects.
     func review() {
         guard let settings = self.settings else { return }
         let host = self.service.host
@@ -157,7 +162,7 @@ final class Sentinel {
             self.localOffer = localOffer
             self.send(to: nil)
         }
-        // One that is out of touch still knows that its own clients are better off anywhere else.
+        // A node without a quorum still sends its own clients to any other node.
         self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != localOffer.node })
     }
 

@@ -5,7 +5,7 @@ import NIOCore
 /// Client libraries act on these messages: they connect to the address in one, with their password, or drop a connection. In Gyre, Sentinel and
 /// data share a port, so no client may publish on them. Other names that begin with `+` or `-`, such as telephone numbers, are ordinary channels.
 enum SentinelChannels {
-    /// The only one on which Gyre publishes.
+    /// The only Sentinel channel on which Gyre publishes.
     static let switchMaster = ByteBuffer(string: "+switch-master")
 
     private static let events = """
@@ -31,7 +31,7 @@ enum SentinelChannels {
 
     private static let bytesMax = Self.all.map(\.readableBytes).max() ?? 0
 
-    /// Whether a channel is one of them.
+    /// Whether `channel` is a Sentinel channel.
     static func contains(_ channel: ByteBuffer) -> Bool {
         channel.readableBytes <= Self.bytesMax && Self.all.contains(channel)
     }

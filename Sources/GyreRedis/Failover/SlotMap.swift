@@ -1,6 +1,6 @@
 import GyreBase
 
-/// A node to which Redis Cluster clients are sent. Pure value.
+/// A node to which Redis Cluster clients are sent.
 struct SlotHolder: Equatable {
     let node: NodeID
     let address: RedisAddress
@@ -19,7 +19,7 @@ extension [Offer] {
     }
 }
 
-/// Assigns the hash slots of Redis Cluster to nodes (docs/internals/messaging.md#cluster-mode). Pure value.
+/// Assigns the hash slots of Redis Cluster to nodes (docs/internals/messaging.md#cluster-mode).
 ///
 /// Blocks of slots are assigned by rendezvous hashing, so nodes that know the same holders compute the same map, and a
 /// node that comes or goes moves only its own slots.
@@ -43,7 +43,7 @@ struct SlotMap {
         self.blocks = blocks.map { $0 == 0 ? holders[0] : Self.holder(ofBlock: $0, among: holders) }
     }
 
-    /// In the order of the slots.
+    /// The runs of consecutive slots, in slot order.
     var runs: [Run] {
         var runs: [Run] = []
         for (block, holder) in self.blocks.enumerated() {

@@ -1,18 +1,20 @@
 import GyreBase
 package import NIOCore
 
-/// Finds in what a Redis sends its replicas the keys that may have changed. Commands are never run: their keys are copied again, so none
-/// takes effect twice, and those that Gyre lacks are followed too.
+/// Extracts the keys that may have changed from a Redis replication stream.
+///
+/// The commands are never run. Instead, their keys are copied again. No command can therefore take effect twice, and
+/// commands that Gyre lacks are handled too.
 package struct ChangedKeys {
-    /// What has come since it was last taken. Pure value.
+    /// The changes since the last call to `take`.
     package struct Round: Sendable {
-        /// Each once; nil where any key may have changed.
+        /// The changed keys without duplicates, or nil if any key may have changed.
         package var keys: [SourceKey]? = []
         /// How far the replication stream was read.
         package var offset: Int64
     }
 
-    /// With more, going through all keys is no worse than remembering them.
+    /// Above this size, rescanning all keys is no worse than remembering the changed ones.
     private static let keptBytesMax = 128 << 20
 
     private var parser: CommandParser
@@ -22,8 +24,8 @@ package struct ChangedKeys {
     private var round: Round
     private var noted = (keys: Set<SourceKey>(), bytes: 0)
 
-    /// For a stream that begins after that offset, in that database. A primary starts with `SELECT`, but a replica passes its primary's
-    /// stream on as it is, so only the snapshot names the database.
+    /// Starts reading a stream after `offset`, with `database` selected. A primary starts with `SELECT`, but a replica
+    /// forwards its primary's stream unchanged, so only the snapshot names the database.
     package init(offset: Int64, database: Int?, scope: SourceScope = SourceScope(), hasGap: Bool = false) {
         self.database = database
         self.scope = scope
@@ -36,7 +38,7 @@ package struct ChangedKeys {
     /// The offset of the last byte that was appended.
     package private(set) var received: Int64
 
-    /// Reads on.
+    /// Parses more bytes of the stream.
     package mutating func append(_ bytes: ByteBuffer) throws(ParseError) {
         self.received &+= Int64(bytes.readableBytes)
         self.parser.append(bytes)
@@ -50,7 +52,7 @@ package struct ChangedKeys {
     /// The offset of the last complete command.
     package var offset: Int64 { self.round.offset }
 
-    /// Hands over what has come, and begins anew.
+    /// Returns the changes so far, and starts a new round.
     package mutating func take() -> Round {
         defer { (self.round.keys, self.noted) = ([], ([], 0)) }
         return self.round
@@ -82,7 +84,7 @@ package struct ChangedKeys {
         }
         var keys = CommandTable.find(name)?.keys(in: arguments) ?? []
         if keys.isEmpty {
-            // Any argument of a command that is not known here may be a key. One that is not only costs a lookup.
+            // Any argument of an unknown command may be a key. A wrong guess only costs a lookup.
             let words = Array(arguments.from(1))
             keys = words.prefix(1) + words.dropFirst().filter { $0.readableBytes <= ObjectName.keyBytesMax }
         }
@@ -93,7 +95,7 @@ package struct ChangedKeys {
         guard self.round.keys != nil, self.scope.contains(database: database),
             !self.noted.keys.contains(SourceKey(database, key))
         else { return }
-        // A slice would keep all that was received with it.
+        // Copy the key, because a slice would keep its whole receive buffer alive.
         let copy = SourceKey(database, ByteBuffer(bytes: key.readableBytesView))
         self.noted.keys.insert(copy)
         self.noted.bytes += key.readableBytes + 192

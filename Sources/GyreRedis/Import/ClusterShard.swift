@@ -1,13 +1,13 @@
 package import NIOCore
 
-/// The hash slots that one node of a Redis Cluster has keys for: its own, or those of its primary. Pure value.
+/// The hash slots that one node of a Redis Cluster has keys for: its own, or those of its primary.
 package struct ClusterShard: Sendable {
     /// How many hash slots a Redis Cluster has.
     package static let slotCount = 16_384
 
     /// One bit for each slot.
     private var slots = [UInt64](repeating: 0, count: Self.slotCount / 64)
-    /// Whether a slot is being moved to or from the shard. Only a primary is sure to know.
+    /// Whether a slot is being moved to or from the shard. Only a primary reports this reliably.
     private(set) var isMigrating = false
 
     /// Reads the reply of `CLUSTER NODES`; nil if it is malformed.

@@ -2,15 +2,15 @@ import GyreBase
 import GyreCausality
 import NIOCore
 
-/// A value with its TTL, in few bytes. Pure value.
+/// A compact summary of a value and its TTL, for comparisons.
 package struct Fingerprint: Sendable {
-    /// Of all that is stored, and of what has not expired.
+    /// The digests of the whole stored value, and of the part that has not expired.
     private let digests: (stored: UInt64, shown: UInt64)
     private let expiry: UInt64
-    /// When nothing is left of it: its expiry, or that of its last field.
+    /// When the value disappears: at its expiry, or when its last field expires.
     let end: UInt64
 
-    /// Nil where nothing is left at `now`.
+    /// Returns nil if the value does not exist or has expired at `now`.
     package init?(_ value: RedisValue?, expiry: UInt64?, at now: UInt64) {
         guard let value else { return nil }
         func digest(at time: UInt64) -> UInt64 {
@@ -37,16 +37,17 @@ package struct Fingerprint: Sendable {
     }
 }
 
-/// Says what an import does with a key. It replaces only what it has written itself or found equal, unless it is told more. Pure value.
+/// Decides what an import does with a key. By default, it replaces only values that it has written itself or has found
+/// to be equal.
 package struct ImportRule: Sendable {
-    /// How a key in the cluster stands to that of the source.
+    /// How a key in the cluster compares with the key in the source.
     package enum Verdict: Sendable {
         case equal
-        /// It may be written, or deleted.
+        /// The key may be written or deleted.
         case outdated
         /// The cluster had another value, or both sides have changed the key.
         case conflict
-        /// A client of the cluster has changed it since it was copied, and the source has not.
+        /// A client of the cluster has changed the key since it was copied, and the source has not.
         case changedHere
         case onlyHere
     }
@@ -54,19 +55,21 @@ package struct ImportRule: Sendable {
     /// By how many milliseconds the clocks of source, importer and cluster may differ on whether a key has expired.
     private static let clockMargin: UInt64 = 1_000
 
-    /// Whether keys that the cluster had before may be replaced, and deleted.
+    /// Whether keys that the cluster had before the import may be replaced (`overwrites`) or deleted (`prunes`).
     package var (overwrites, prunes) = (false, false)
-    /// Whether the source tells only how long a key has left, which gives a slightly different expiry each time.
+    /// Whether the source reports only the remaining TTL, which gives a slightly different expiry each time.
     package var hasVagueExpiries = false
 
-    /// One that touches nothing of others.
+    /// Creates a rule that leaves the cluster's other data untouched.
     package init() {}
 
+    /// Compares a key in the source with the same key in the cluster.
+    ///
     /// - Parameters:
-    ///   - source: nil where the key does not exist, as with the next.
-    ///   - cluster: what a read has found.
-    ///   - copied: what both had when they were last equal in this run.
-    ///   - isOwn: whether the cluster's latest write of the key is one of this run.
+    ///   - source: The value in the source, or nil if the key does not exist there.
+    ///   - cluster: The value in the cluster, or nil if the key does not exist there.
+    ///   - copied: The value that both had when they were last equal during this import.
+    ///   - isOwn: Whether this import made the cluster's latest write of the key.
     package func verdict(source: Fingerprint?, cluster: Fingerprint?, copied: Fingerprint?, isOwn: Bool, at now: UInt64)
         -> Verdict
     {

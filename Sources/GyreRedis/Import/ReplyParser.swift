@@ -1,32 +1,32 @@
 import GyreCausality
 package import NIOCore
 
-/// Cuts the bytes of another server into replies of RESP2. A status such as `OK` comes as `bulk`. Pure value.
+/// Parses the RESP2 replies of another server. A status reply such as `OK` is returned as `bulk`.
 package struct ReplyParser: Sendable {
-    /// In place of a string of more than `bytesMax`, which is dropped as it comes.
+    /// Replaces a string longer than `bytesMax`, whose bytes are discarded as they arrive.
     package static let tooLarge = Reply.error("TOOLARGE the reply is too long")
     private static let bytesMax = 2 * CollectionLimits.large.bytesMax
     private static let lineBytesMax = 64 << 10
     private static let depthMax = 8
     private static let elementsMax = 1 << 20
 
-    /// What was received and not read yet.
+    /// The received bytes that have not been parsed yet.
     package var rest = ByteBuffer()
     private var skipped = 0
-    /// The arrays that have begun, the innermost last, and what they hold together.
+    /// The incomplete arrays, innermost last. `openBytes` is their total size.
     private var open: [(count: Int, elements: [Reply])] = []
     private var openBytes = 0
 
-    /// One that has received nothing.
     package init() {}
 
-    /// Takes bytes in.
+    /// Adds received bytes.
     package mutating func append(_ bytes: ByteBuffer) {
         if self.rest.readerIndex > 0 { self.rest = ByteBuffer(bytes: self.rest.readableBytesView) }
         self.rest.writeImmutableBuffer(bytes)
     }
 
-    /// The next line, without its end; nil until it is complete. Empty lines only show that the server lives.
+    /// Returns the next line without its terminator, or nil if it is incomplete. Empty lines are keepalives and are
+    /// skipped.
     package mutating func line() throws(ParseError) -> ByteBuffer? {
         while let end = self.rest.readableBytesView.prefix(Self.lineBytesMax).firstIndex(of: 10) {
             let line = ByteBuffer(self.rest.readableBytesView[..<end].dropLast())

@@ -1,11 +1,12 @@
-/// The keys that the source of an import is responsible for. Its lack of any other key means nothing. Pure value.
+/// The keys for which the source of an import is authoritative. The absence of any other key from the source means
+/// nothing.
 package struct SourceScope: Sendable {
     /// Nil for all databases.
     package let database: Int?
     /// Nil unless the source is a running node of a Redis Cluster.
     package let shard: ClusterShard?
 
-    /// All keys, unless one of the two is given.
+    /// The scope covers all keys, unless `database` or `shard` restricts it.
     package init(database: Int? = nil, shard: ClusterShard? = nil) {
         self.database = database
         self.shard = shard

@@ -1,4 +1,4 @@
-/// What a Redis server says about itself at one moment, and whether an import can trust its data then. Pure value.
+/// The status that a Redis server reports at one moment, and whether an import can trust its data at that moment.
 package struct SourceStatus: Sendable {
     /// A temporary reason why the server's data may be incomplete or stale.
     package enum Obstacle: Sendable, CustomStringConvertible {
@@ -8,7 +8,7 @@ package struct SourceStatus: Sendable {
         case noSlots
         case slotsMigrating
 
-        /// Follows the address of the server in a sentence.
+        /// A phrase that follows the server's address in a message.
         package var description: String {
             switch self {
             case .loading: "is loading its data"
@@ -29,7 +29,7 @@ package struct SourceStatus: Sendable {
         case dataReplaced
         case slotsChanged
 
-        /// Follows the address of the server in a sentence.
+        /// A phrase that follows the server's address in a message.
         package var description: String {
             switch self {
             case .restarted: "was restarted or replaced; check its data, and import again"
@@ -66,13 +66,14 @@ package struct SourceStatus: Sendable {
     package var runID: Substring? { self.fields["run_id"] }
     /// Whether the server is a node of a Redis Cluster, and so has only some of the keys.
     package var isClusterNode: Bool { self.fields["cluster_enabled"] == "1" && !self.isGyreInClusterMode }
-    /// Such a node has all keys, but is sure to list them only after `GYRE.STANDALONE`.
+    /// Whether the server is Gyre in cluster mode. It has all keys, but lists them reliably only after
+    /// `GYRE.STANDALONE`.
     package var isGyreInClusterMode: Bool {
         self.fields["cluster_enabled"] == "1" && self.fields["gyre_version"] != nil
     }
     /// Whether the server replicates another one.
     package var isReplica: Bool { self.fields["master_link_status"] != nil }
-    /// Such a replica does not pass the writes of its own clients on to its replicas.
+    /// Whether the server is a writable replica, which does not forward its own clients' writes to its replicas.
     package var isWritableReplica: Bool { self.fields["slave_read_only"] == "0" }
     /// The end of the server's replication stream.
     package var offset: Int64 { self.fields["master_repl_offset"].flatMap { Int64($0) } ?? 0 }
@@ -93,15 +94,16 @@ package struct SourceStatus: Sendable {
         return shard.isMigrating ? .slotsMigrating : nil
     }
 
-    /// Nil if the server's data descends from what it had at `earlier`, or if an obstacle prevents telling yet.
+    /// Returns nil if the server's data descends from its data at `earlier`, or if an obstacle prevents the check.
     package func discontinuity(since earlier: SourceStatus) -> Discontinuity? {
         precondition(earlier.obstacle == nil)
         guard self.runID == earlier.runID else { return .restarted }
-        // Waiting for the end of a migration would block it, since Valkey hands a slot over only when all replicas have acknowledged that.
+        // Waiting for a migration to end would block it, because Valkey transfers a slot only after all replicas have
+        // acknowledged the transfer.
         guard self.obstacle != .slotsMigrating else { return .slotsChanged }
         guard self.obstacle == nil else { return nil }
         if let shard = self.shard, let before = earlier.shard, !shard.hasSameSlots(as: before) { return .slotsChanged }
-        // Outside of a cluster, nothing tells a failover from a replica that was detached while its primary takes more writes.
+        // Outside of a cluster, a failover looks the same as a detached replica whose primary still accepts writes.
         if earlier.isReplica, !self.isReplica, !self.isClusterNode { return .promoted }
         let history = earlier.fields["master_replid"]
         let previous = self.fields["master_replid2"]

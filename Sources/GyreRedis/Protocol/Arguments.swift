@@ -3,11 +3,11 @@ import GyreCausality
 import GyreData
 package import NIOCore
 
-/// The name of a command or an option, in any case. Longer than 20 bytes it equals no literal. Pure value.
+/// The case-insensitive name of a command or option. A word longer than 20 bytes equals no literal.
 package struct Keyword: Hashable, Sendable, ExpressibleByStringLiteral {
-    /// The bytes in upper case, the first one highest.
+    /// The last sixteen bytes in upper case, with the earliest byte most significant.
     private var packed: UInt128 = 0
-    /// Those before the last sixteen.
+    /// The bytes before the last sixteen.
     private var front: UInt32 = 0
 
     init(_ bytes: UnsafeRawBufferPointer) {
@@ -21,71 +21,70 @@ package struct Keyword: Hashable, Sendable, ExpressibleByStringLiteral {
 
     package func hash(into hasher: inout Hasher) { hasher.combine(self.packed) }
 
-    /// That of an argument.
     package init(_ bytes: ByteBuffer) { self = bytes.withUnsafeReadableBytes { Keyword($0) } }
     package init(stringLiteral text: StaticString) {
         self = text.withUTF8Buffer { Keyword(UnsafeRawBufferPointer($0)) }
     }
 }
 
-/// A command as a client sent it: its name, and what follows. Pure value.
+/// A command as a client sent it: its name, followed by its arguments.
 package struct Arguments: Sendable {
     private let all: [ByteBuffer]
-    /// About how many bytes it had on the connection.
+    /// The approximate size of the command on the connection.
     let bytes: Int
 
-    /// The name and at least nothing more.
+    /// `all` must contain at least the command's name.
     package init(_ all: [ByteBuffer], bytes: Int? = nil) {
         (self.all, self.bytes) = (all, bytes ?? all.reduce(0) { $0 + $1.readableBytes + 6 })
     }
 
-    /// How many there are, the name included.
+    /// The number of arguments, including the name.
     package var count: Int { self.all.count }
-    /// One of them, 0 for the name.
+    /// The argument at an index. Index 0 is the name.
     package subscript(index: Int) -> ByteBuffer { self.all[index] }
-    /// Those from that one on.
+    /// Returns the arguments from `index` on.
     package func from(_ index: Int) -> [ByteBuffer] { Array(self.all.dropFirst(index)) }
 
-    /// The same in memory of its own: a slice keeps all that was received with it.
+    /// A copy with its own storage. A slice would keep its whole receive buffer alive.
     var copied: Arguments { Arguments(self.all.map { ByteBuffer(bytes: $0.readableBytesView) }, bytes: self.bytes) }
-    /// About how much memory it takes while it waits or is under way.
+    /// The approximate memory that the command uses while it waits or runs.
     package var keptBytes: Int { self.bytes + (self.count + 1) * Reservation.itemBytes }
-    /// The name in lower case, for an error.
+    /// The name in lower case, for error messages.
     var name: String { self.shown(0, 128).lowercased() }
 
-    /// An argument as an option; nil behind the last.
+    /// Returns an argument as a keyword, or nil if `index` is past the end.
     package func keyword(_ index: Int) -> Keyword? { index < self.count ? Keyword(self.all[index]) : nil }
 
-    /// The beginning of an argument, for an error.
+    /// Returns up to `bytesMax` bytes of an argument as text, for error messages.
     package func shown(_ index: Int, _ bytesMax: Int) -> String {
         String(decoding: self.all[index].readableBytesView.prefix(bytesMax), as: UTF8.self)
     }
 
-    /// An argument as a whole number.
+    /// Parses an argument as an integer.
     package func integer(_ index: Int) throws(ReplyError) -> Int64 {
         let bytes = self.all[index]
         guard bytes.readableBytes <= 20, let number = Int64(String(buffer: bytes)) else { throw .notInteger }
         return number
     }
 
-    /// An argument as a whole number of at least `least`; anything else is refused with `error`.
+    /// Parses an argument as an integer of at least `least`. Throws `error` for anything else.
     func integer(_ index: Int, atLeast least: Int64, or error: String) throws(ReplyError) -> Int64 {
         guard let number = try? self.integer(index), number >= least else { throw ReplyError(error) }
         return number
     }
 
-    /// The number of things that may follow a key; nil where none does.
+    /// Parses the optional count after the key, as in `LPOP key [count]`. Returns nil if it is absent.
     func optionalAmount() throws(ReplyError) -> Int64? {
         self.count > 2 ? try self.integer(2, atLeast: 0, or: "ERR value is out of range, must be positive") : nil
     }
 
-    /// An argument as a fraction.
+    /// Parses an argument as a floating-point number.
     func double(_ index: Int) throws(ReplyError) -> Double {
         guard let value = Double(text: self.all[index]) else { throw .notFloat }
         return value
     }
 
-    /// An argument as the number of a database.
+    /// Parses an argument as a database number.
     func database(_ index: Int) throws(ReplyError) -> Int {
         let number = try self.integer(index)
         guard (0..<Int64(Database.count)).contains(number) else { throw ReplyError("ERR DB index is out of range") }
@@ -94,7 +93,7 @@ package struct Arguments: Sendable {
 }
 
 extension Range<Int> {
-    /// Places among `count` from either end, negative ones from the last on, as Redis counts them.
+    /// Converts an inclusive Redis index range over `count` elements. Negative indices count from the end.
     init(from: Int64, to: Int64, of count: Int) {
         let count = Int64(count)
         let first = Swift.max(0, from < 0 ? from + count : from)
@@ -102,7 +101,8 @@ extension Range<Int> {
         self = first <= last ? Int(first)..<Int(last) + 1 : 0..<0
     }
 
-    /// The same in a string, where an end before its start means the first place.
+    /// Converts an index range in a string. Unlike in other ranges, an end before the start of the string is clamped to
+    /// index 0.
     init(from: Int64, to: Int64, inStringOf count: Int) {
         self = to < from && from < 0 ? 0..<0 : Range(from: from, to: Swift.max(to, -Int64(count)), of: count)
     }

@@ -1,63 +1,64 @@
 import GyreBase
 package import NIOCore
 
-/// What a Redis client may send at most; checked before memory is reserved.
+/// The limits on what a Redis client may send. They are checked before memory is reserved.
 package struct ParserLimits: Sendable {
-    /// The most arguments of one command, its name included.
+    /// The maximum number of arguments of one command, including its name.
     package var argumentsMax = 1 << 20
-    /// The longest argument in bytes. Above what a value may have, so that a value that is a little too long gets an answer.
+    /// The longest argument in bytes. It exceeds the limit on values, so that a slightly oversized value gets an
+    /// ordinary error reply.
     package var bulkBytesMax = 40 << 20
-    /// The most bytes of one command.
+    /// The maximum size of one command in bytes.
     package var commandBytesMax = 64 << 20
     /// The longest inline command in bytes, its end of line included.
     package var inlineBytesMax = 64 << 10
 
-    /// The defaults.
     package init() {}
 }
 
-/// Bytes that are no command in the Redis protocol; the connection is told why and closed.
+/// Input that violates the Redis protocol. The client receives the reason, and the connection is closed.
 package struct ParseError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What is wrong, in the words that Redis uses where it has some.
+    /// The reason, in Redis's wording if Redis has the same error.
     package let reason: String
 
-    /// Wraps the reason.
     package init(_ reason: String) { self.reason = reason }
 
-    /// The reason.
     package var description: String { self.reason }
 }
 
-/// Cuts a client's bytes into commands of the Redis protocol: arrays of bulk strings, and inline commands.
+/// Parses a client's bytes into Redis commands, which are arrays of bulk strings or inline commands. Each connection
+/// has its own parser.
 ///
-/// Incremental: a command that is not complete yet costs the bytes that were sent, and no byte is looked at twice but those of an
-/// unfinished line. Arguments are slices that share the storage of what was received. Owned by one connection.
-/// What that asks for each command is `mutating` even where it only looks, or the parser would be copied for the call.
+/// Parsing is incremental. An incomplete command uses memory only for the bytes received, and only an unfinished line
+/// is scanned twice. Arguments are slices that share the storage of the received bytes.
+///
+/// Accessors that the connection calls for each command are `mutating` even if they only read, because the parser would
+/// otherwise be copied for the call.
 package struct CommandParser {
     /// The longest line that can hold a count or a length.
     private static let headerBytesMax = 32
 
     private let limits: ParserLimits
     private var buffer = ByteBuffer()
-    /// Where arguments lie, counted from the reader index, which stays at the start of the command until it is consumed.
+    /// The positions of the arguments, relative to the reader index. That index stays at the start of the command until
+    /// it is consumed.
     private var places: [(start: Int, count: Int)] = []
-    /// The arguments of an inline command, which quotes may have changed.
+    /// The arguments of an inline command, after unquoting.
     private var inline: [ByteBuffer] = []
-    /// Arguments that the command says it has; zero before its first line was read.
+    /// The declared number of arguments, or zero until the command's first line has been read.
     private var expected = 0
-    /// How far the command was read, counted from the reader index.
+    /// The parse position, relative to the reader index.
     private var position = 0
 
-    /// Waits for a client's first bytes.
     package init(limits: ParserLimits = ParserLimits()) { self.limits = limits }
 
-    /// Bytes that were received and belong to no command that was consumed.
+    /// The number of received bytes that have not been consumed.
     package var bufferedBytes: Int { mutating get { self.buffer.readableBytes } }
 
     /// The memory for the positions of the arguments that were found so far. It can exceed `bufferedBytes`.
     package var indexBytes: Int { mutating get { self.places.count * MemoryLayout<(Int, Int)>.stride } }
 
-    /// Takes bytes in.
+    /// Adds received bytes.
     package mutating func append(_ bytes: ByteBuffer) {
         if self.buffer.readableBytes == 0 {
             self.buffer = bytes
@@ -67,7 +68,8 @@ package struct CommandParser {
         }
     }
 
-    /// Leaves consumed commands behind: a buffer that grows keeps them, and copies them while their arguments are in use.
+    /// Makes room for `count` more bytes, and drops the consumed commands. Simply growing the buffer would keep them,
+    /// and would copy them while their arguments are in use.
     private mutating func makeRoom(for count: Int) {
         guard self.buffer.readerIndex > 0 else { return self.buffer.reserveCapacity(minimumWritableBytes: count) }
         var rest = ByteBufferAllocator().buffer(capacity: self.buffer.readableBytes + count)
@@ -75,7 +77,8 @@ package struct CommandParser {
         self.buffer = rest
     }
 
-    /// Looks for a whole command; true when there is one, which `argument` then shows until `consume`. Asked again, it says the same.
+    /// Returns true if a complete command is available. The command stays current, even if this is called again, until
+    /// `consume` is called.
     package mutating func next() throws(ParseError) -> Bool {
         if !self.inline.isEmpty { return true }
         while self.expected == 0 {
@@ -91,7 +94,7 @@ package struct CommandParser {
             if count > 0 {
                 self.expected = count
             } else {
-                // Redis takes an array of nothing, and a null, as nothing said.
+                // As in Redis, empty and null arrays are ignored.
                 self.skip(self.position)
             }
         }
@@ -108,7 +111,8 @@ package struct CommandParser {
                 throw ParseError("the command is too long")
             }
             guard self.position + count + 2 <= self.buffer.readableBytes else {
-                // Room for all at once, since growing copies megabytes; but not for who only says that much will come.
+                // Reserve the whole argument, because repeated growth copies megabytes. Wait until a part has arrived,
+                // so that a declared length alone cannot claim memory.
                 let missing = self.position + count + 2 - self.buffer.readableBytes
                 if missing / 16 < self.buffer.readableBytes { self.makeRoom(for: missing) }
                 self.position = header
@@ -123,18 +127,18 @@ package struct CommandParser {
         return true
     }
 
-    /// Arguments of the command that `next` found, its name included.
+    /// The number of arguments of the current command, including its name.
     package var count: Int { self.inline.isEmpty ? self.places.count : self.inline.count }
 
-    /// Bytes of the command that `next` found.
+    /// The size of the current command in bytes.
     package var commandBytes: Int {
         self.position > 0 ? self.position : self.inline.reduce(0) { $0 + $1.readableBytes + 6 }
     }
 
-    /// The command that `next` found: slices of what was received.
+    /// The current command, as slices of the received bytes.
     package var arguments: Arguments { Arguments((0..<self.count).map(self.argument), bytes: self.commandBytes) }
 
-    /// One argument of the command that `next` found, 0 for its name: a slice.
+    /// Returns an argument of the current command as a slice. Index 0 is the name.
     package func argument(_ index: Int) -> ByteBuffer {
         if !self.inline.isEmpty { return self.inline[index] }
         let place = self.places[index]
@@ -144,7 +148,7 @@ package struct CommandParser {
         return slice
     }
 
-    /// The name of the command that `next` found.
+    /// The name of the current command.
     package var name: Keyword {
         if !self.inline.isEmpty { return Keyword(self.inline[0]) }
         let place = self.places[0]
@@ -153,7 +157,7 @@ package struct CommandParser {
         }
     }
 
-    /// Goes on to what comes after the command, and says how many bytes that took on the connection.
+    /// Advances past the current command, and returns its size on the connection.
     @discardableResult
     package mutating func consume() -> Int {
         let bytes = self.position
@@ -173,7 +177,8 @@ package struct CommandParser {
         self.buffer.withUnsafeReadableBytes { offset < $0.count ? $0[offset] : nil }
     }
 
-    /// Reads a decimal number and the end of its line, and moves the position behind them; nil when the line is not complete.
+    /// Reads a decimal number and its line terminator, and moves the position past them. Returns nil if the line is
+    /// incomplete.
     private mutating func number(
         from start: Int, _ malformed: String, _ tooLong: String
     ) throws(ParseError) -> Int? {
@@ -216,7 +221,7 @@ package struct CommandParser {
 
     // MARK: - Inline commands
 
-    /// Reads a line of words, as a person types into a raw connection; an empty line is nothing said.
+    /// Reads an inline command, which is a line of words as typed into a raw connection. Empty lines are ignored.
     private mutating func readInline() throws(ParseError) -> Bool {
         while true {
             let view = self.buffer.readableBytesView.prefix(self.limits.inlineBytesMax)
@@ -241,7 +246,8 @@ package struct CommandParser {
     }
 }
 
-/// Splits a line into words; quotes hold spaces together, and inside double ones `\n \r \t \b \a \\ \" \xHH` stand for one byte.
+/// Splits a line into words. A quoted word may contain spaces. Inside double quotes, each of `\n \r \t \b \a \\ \"
+/// \xHH` stands for one byte.
 private struct Words {
     private let bytes: ByteBufferView.SubSequence
     private var index: Int

@@ -1,24 +1,25 @@
 package import NIOCore
 
-/// Patterns as Redis has them: `*` for any bytes, `?` for one, `[a-c]` and `[^a-c]` for one of a set, `\` before a byte that
-/// means itself. Pure value.
+/// A Redis glob pattern. `*` matches any bytes, `?` matches one byte, `[a-c]` and `[^a-c]` match one byte of a set, and
+/// `\` escapes the next byte.
 ///
-/// Matching goes back to the last star only, so it takes at most pattern times text steps, and so many only for what stands between two
-/// stars; all are taken on the event loop, so there is a bound to them as well.
+/// Matching backtracks only to the last star, so it takes at most pattern length times text length steps. Only the
+/// parts between two stars can be that expensive. Matching runs on the event loop, so the number of steps is also
+/// limited.
 package struct GlobPattern: Sendable {
-    /// The longest pattern; no key is longer either.
+    /// The maximum length of a pattern, which equals that of a key.
     package static let bytesMax = 4_096
-    /// Steps that matching one page of names, or one message, may take; a few hundredths of a second.
+    /// The step limit for matching one page of names or one message. It corresponds to a few hundredths of a second.
     static let stepsMax = 32 << 20
-    /// The refusal where they are not enough.
+    /// The error for a match that exceeds the step limit.
     static let tooCostly = ReplyError(limit: "ERR the pattern takes too long to match; use a shorter pattern")
 
-    /// The elements that are no bytes; those of sets follow.
+    /// The element values for `*` and `?`. Lower values are literal bytes, and sets are numbered from `firstSet`.
     private static let many: UInt16 = 256
     private static let any: UInt16 = 257
     private static let firstSet: UInt16 = 258
 
-    /// Which of the 256 bytes are in a set.
+    /// A set of bytes, stored as a bitmap.
     private struct ByteSet {
         private var words: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
 
@@ -49,19 +50,19 @@ package struct GlobPattern: Sendable {
 
     private var elements: [UInt16] = []
     private var sets: [ByteSet] = []
-    /// The place behind the last star; 0 without one.
+    /// The index of the element after the last star, or 0 if there is no star.
     private var tail = 0
-    /// What every text that matches begins with.
+    /// The literal prefix of every text that matches.
     package let prefix: ByteBuffer
 
-    /// Refuses one of more than `bytesMax` bytes; anything else is a pattern.
+    /// Throws if the pattern is longer than `bytesMax`. Any other byte string is a valid pattern.
     static func check(_ pattern: ByteBuffer) throws(ReplyError) {
         guard pattern.readableBytes > Self.bytesMax else { return }
         throw ReplyError(
             limit: "ERR a pattern must be at most \(Self.bytesMax) bytes long, not \(pattern.readableBytes)")
     }
 
-    /// Reads a pattern.
+    /// Compiles a pattern.
     package init(_ pattern: ByteBuffer) throws(ReplyError) {
         try Self.check(pattern)
         let bytes = Array(pattern.readableBytesView)
@@ -87,14 +88,14 @@ package struct GlobPattern: Sendable {
         }
     }
 
-    /// The most memory that a pattern takes once it is read.
+    /// Returns an upper bound of the memory that the compiled pattern uses.
     static func keptBytes(of pattern: ByteBuffer) -> Int {
         pattern.withUnsafeReadableBytes { bytes in
             3 * bytes.count + 2 * MemoryLayout<ByteSet>.size * bytes.count { $0 == UInt8(ascii: "[") }
         }
     }
 
-    /// Reads a set, whose bracket was read. One that is not closed ends with the pattern.
+    /// Parses a set after its opening bracket. An unclosed set extends to the end of the pattern.
     private static func set(in bytes: [UInt8], at place: inout Int) -> ByteSet {
         var set = ByteSet()
         let isNegated = place < bytes.count && bytes[place] == UInt8(ascii: "^")
@@ -119,13 +120,13 @@ package struct GlobPattern: Sendable {
     /// Whether every text matches.
     package var matchesAll: Bool { self.elements == [Self.many] }
 
-    /// Whether all of `text` matches, which is no longer than a key.
+    /// Whether all of `text` matches. There is no step limit, so `text` must be no longer than a key.
     package func matches(_ text: ByteBuffer) -> Bool {
         var steps = Int.max
         return self.matches(text, within: &steps) == true
     }
 
-    /// Those of `names` that match; nil when it would take too long to tell.
+    /// Returns the names that match, or nil if matching exceeds the step limit.
     package func filter(_ names: [ByteBuffer]) -> [ByteBuffer]? {
         if self.matchesAll { return names }
         var found: [ByteBuffer] = []
@@ -137,16 +138,17 @@ package struct GlobPattern: Sendable {
         return found
     }
 
-    /// Whether all of `text` matches; nil when so many steps are not enough. Leaves those that it has not taken.
+    /// Whether all of `text` matches, or nil if `steps` runs out. The steps taken are subtracted from `steps`.
     func matches(_ text: ByteBuffer, within steps: inout Int) -> Bool? {
         var left = steps
         defer { steps = left }
         return text.withUnsafeReadableBytes { text in
-            // What follows the last star has one place only.
+            // The elements after the last star can match only at the end of the text.
             let end = text.count - (self.elements.count - self.tail)
             guard end == 0 || end > 0 && self.tail > 0 else { return false }
             var (place, index) = (0, 0)
-            // Where the last star was, and how much it has taken so far.
+            // The backtracking point: the element after the latest star, and the end of the text that the star has
+            // consumed.
             var star: (place: Int, index: Int)?
             while place < self.elements.count {
                 guard left > 0 else { return nil }

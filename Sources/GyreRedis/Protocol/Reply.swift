@@ -4,51 +4,47 @@ package import GyreData
 package import GyreMessages
 package import NIOCore
 
-/// What a client is told. Pure value.
+/// A reply or push message to a Redis client.
 package enum Reply: Equatable, Sendable {
-    /// A short text such as `OK`; no line break in it.
+    /// A status such as `OK`. It must not contain a line break.
     case simple(StaticString)
     /// An error; its first word is its code. Line breaks in it are written as spaces.
     case error(String)
-    /// A number.
     case integer(Int64)
-    /// Bytes.
+    /// A binary string.
     case bulk(ByteBuffer)
-    /// Nothing in place of bytes.
+    /// A null string.
     case null
-    /// Nothing in place of an array; only RESP2 tells the two apart.
+    /// A null array. Only RESP2 distinguishes it from `null`.
     case nullArray
-    /// Replies in order.
     indirect case array([Reply])
-    /// Members without an order; RESP2 shows an array.
+    /// An unordered set, which RESP2 encodes as an array.
     indirect case set([Reply])
-    /// A fraction; RESP2 shows it as text.
+    /// A floating-point number, which RESP2 encodes as text.
     case double(Double)
-    /// Something that the client did not ask for now; RESP2 shows it as an array.
+    /// An out-of-band message, which RESP2 encodes as an array.
     indirect case push([Reply])
     /// A reply that is encoded already.
     case raw(ByteBuffer)
-    /// The beginning of an array of so many replies, which follow by themselves.
+    /// The header of an array with this many elements, which are sent as separate replies.
     case header(Int)
-    /// Pairs of key and value; RESP2 shows them as one array.
+    /// A map, which RESP2 encodes as one flat array.
     indirect case map([(Reply, Reply)])
-    /// Pairs in an order; RESP2 shows them as one array, RESP3 as an array of arrays.
+    /// Ordered pairs, which RESP2 encodes as one flat array, and RESP3 as an array of arrays.
     indirect case pairs([(Reply, Reply)])
-    /// Pairs of key and value; RESP2 shows them as an array of arrays.
+    /// A map that RESP2 encodes as an array of arrays.
     indirect case keyed([(Reply, Reply)])
 
-    /// `OK`.
     package static var ok: Reply { .simple("OK") }
-    /// A text as bytes.
+    /// A bulk string with the given text.
     package static func text(_ text: String) -> Reply { .bulk(ByteBuffer(string: text)) }
-    /// Bytes, or null.
+    /// A bulk string, or null.
     static func value(_ bytes: ByteBuffer?) -> Reply { bytes.map(Reply.bulk) ?? .null }
     static func bulks(_ all: [ByteBuffer]) -> Reply { .array(all.map(Reply.bulk)) }
-    /// A number of things.
+    /// An integer reply, clamped to 64 bits.
     package static func count(_ count: some BinaryInteger) -> Reply { .integer(Int64(clamping: count)) }
     static func flag(_ isSet: Bool) -> Reply { .integer(isSet ? 1 : 0) }
 
-    /// Equal when kind and content are.
     package static func == (a: Self, b: Self) -> Bool {
         switch (a, b) {
         case (.simple(let x), .simple(let y)): x.description == y.description
@@ -69,17 +65,17 @@ package enum Reply: Equatable, Sendable {
     /// The first word of an error; nil for any other reply.
     package var code: Substring? { if case .error(let text) = self { text.prefix { $0 != " " } } else { nil } }
 
-    /// Whether the store has failed or refused. An error in a command's arguments, or a key of another type, is no failure.
+    /// Whether the reply reports a failure or refusal by the store. Invalid arguments and type errors are not failures.
     var isFailure: Bool {
         self.code.map { !Self.commandErrorCodes.contains($0) } ?? false
     }
 
-    /// The codes with which Redis fails one command of a transaction or a script, and goes on with the others.
+    /// The error codes with which Redis fails one command of a transaction or script and continues with the others.
     private static let commandErrorCodes: [Substring] = [
         "ERR", "WRONGTYPE", "INVALIDOBJ", "NOSCRIPT", "NOGROUP", "BUSYGROUP", "BUSYKEY",
     ]
 
-    /// About how many bytes it has when it is written.
+    /// The approximate encoded size.
     package var bytesExpected: Int {
         switch self {
         case .simple(let text): text.utf8CodeUnitCount + 3
@@ -93,7 +89,8 @@ package enum Reply: Equatable, Sendable {
         }
     }
 
-    /// The reply to a plain `GET` or `SET`; nil where a collection was found, which only the command's handler can judge.
+    /// Builds the reply to a plain `GET` or `SET`. Returns nil if a collection was found, which the command's handler
+    /// must process.
     package init?(plain response: ClientResponse) {
         switch response {
         case .stored: self = .ok
@@ -111,14 +108,14 @@ package enum Reply: Equatable, Sendable {
 }
 
 extension Memory {
-    /// Why a reply of so many bytes is not kept for its client; nil if it is.
+    /// Returns the error reply if a reply of `bytes` is too long or does not fit into memory, and otherwise nil.
     func refusal(ofReply bytes: Int) -> Reply? {
         bytes > Reply.bytesMax ? .tooLong : self.hasRoom(for: bytes) ? nil : .overloaded
     }
 }
 
 extension Transaction {
-    /// Refuses a command that would write what some node may not read.
+    /// Throws unless the cluster has adopted `format`, so that no command writes data that a node cannot read.
     func require(_ format: FormatVersion) throws(ReplyError) {
         guard self.format < format else { return }
         throw ReplyError(
@@ -129,20 +126,19 @@ extension Transaction {
     }
 }
 
-/// A command that cannot be carried out as it stands.
+/// An error that a command returns to its client.
 package struct ReplyError: Error, Sendable {
-    /// Begins with a code, which is `ERR` for most.
+    /// The message. It begins with an error code, which is usually `ERR`.
     package let text: String
-    /// Whether it is for a limit that Redis does not have.
+    /// Whether the error is caused by a limit that Redis does not have.
     private(set) var isLimit = false
 
-    /// Wraps the text.
     package init(_ text: String) { self.text = text }
     init(limit text: String) { (self.text, self.isLimit) = (text, true) }
 
-    /// Options that make no sense.
+    /// Invalid options.
     package static var syntax: ReplyError { ReplyError("ERR syntax error") }
-    /// A number that is none.
+    /// An argument or value that is not a 64-bit integer.
     package static var notInteger: ReplyError { ReplyError("ERR value is not an integer or out of range") }
     static var notFloat: ReplyError { ReplyError("ERR value is not a valid float") }
     static var noSuchKey: ReplyError { ReplyError("ERR no such key") }
@@ -154,7 +150,7 @@ package struct ReplyError: Error, Sendable {
     static func expiry(_ arguments: Arguments) -> ReplyError {
         ReplyError("ERR invalid expire time in '\(arguments.name)' command")
     }
-    /// A word that follows a command without meaning anything there.
+    /// An unknown subcommand, or one with the wrong number of arguments.
     package static func subcommand(_ arguments: Arguments) -> ReplyError {
         if let error = Subcommand.arityError(arguments) { return error }
         let name = arguments.name.uppercased()
@@ -165,23 +161,23 @@ package struct ReplyError: Error, Sendable {
     }
 }
 
-/// What went wrong, in the words that Redis clients get.
+/// Error replies.
 extension Reply {
-    /// Nothing was done, since the node has no room for it.
+    /// The node lacks the resources for the command, which has had no effect.
     package static let overloaded = Reply(Failure.overloaded)
 
-    /// The most bytes of one reply, however much memory there is: it is encoded in one buffer.
+    /// The maximum size of one reply. It is independent of the memory limit, because a reply is encoded in one buffer.
     package static let bytesMax = 512 << 20
-    /// That in place of a longer one.
+    /// The error that replaces a reply longer than `bytesMax`.
     static let tooLong = Reply.error(
         "TOOLARGE the reply would exceed the limit of \(Self.bytesMax >> 20) MiB; nothing was changed")
 
-    /// A list is full, since it cannot go on in segments.
+    /// The error for a list that is full and cannot be continued in segments.
     static let unsealed = Reply.error(
         "TOOLARGE a list can grow by more than \(Collection.bytesMax >> 20) MiB only if its bucket has conflicts=lww, "
             + "all nodes run 0.9.0 or later, and a majority of them are up and have free disk space; see 'gyre status'")
 
-    /// What a handler has thrown.
+    /// Converts an error that a handler has thrown.
     package init(thrown error: any Error) {
         switch error {
         case let error as ReplyError: self = .error(error.text)
@@ -218,7 +214,7 @@ extension Reply {
         }
     }
 
-    /// Why a transaction has not taken effect.
+    /// Converts the error of a transaction.
     package init(_ error: ExecutionError) {
         switch error {
         case .failed(let failure): self.init(failure)
@@ -227,7 +223,7 @@ extension Reply {
             let text = if case .error(let text) = Reply(cause) { text } else { "" }
             // In lower case, so that a client does not take the code of the cause for the code of the reply.
             let code = text.prefix { $0 != " " }
-            // That nothing was changed is true of the failed write only.
+            // The remark that nothing was changed applies only to the failed write, so remove it.
             let untrue = "; nothing was changed"
             let reason = text.dropFirst(code.count).dropLast(text.hasSuffix(untrue) ? untrue.count : 0)
             self = .error(
@@ -252,12 +248,12 @@ extension Reply {
         }
     }
 
-    /// Why a request to the node has failed.
+    /// Converts the failure of a request to the node.
     package init(_ failure: Failure) { self = .error(Self.text(of: failure)) }
 
     static func text(of failure: Failure) -> String {
         switch failure {
-        // The code that clients know for a store without room.
+        // Clients know `OOM` as the error code of a full store.
         case .diskFull:
             "OOM the disk is full; free disk space or add a node (commands that delete or consume data still work)"
         case .clocksDisagree:

@@ -1,18 +1,18 @@
 import GyreCausality
 package import NIOCore
 
-/// Which form of the Redis protocol a client asked for; RESP2 until it says `HELLO 3`.
+/// The version of the Redis protocol that a client uses. It is RESP2 until the client sends `HELLO 3`.
 package enum ProtocolVersion: Int, Sendable {
-    // What clients say; never renumber.
-    /// The form that every client understands.
+    // The raw values are the arguments of `HELLO`, so never change them.
+    /// RESP2, which every client understands.
     case two = 2
-    /// The form with maps, nulls and more.
+    /// RESP3, which adds maps, nulls and other types.
     case three = 3
 }
 
-/// Writes replies in the Redis protocol straight into the output of a connection.
+/// Encodes replies in the Redis protocol directly into the output buffer of a connection.
 package enum ReplyEncoder {
-    /// `+text`.
+    /// Writes `+text`.
     package static func simple(_ text: StaticString, into out: inout ByteBuffer) {
         text.withUTF8Buffer { text in
             _ = out.writeWithUnsafeMutableBytes(minimumWritableBytes: text.count + 3) { room in
@@ -22,19 +22,19 @@ package enum ReplyEncoder {
         }
     }
 
-    /// `-text`; a line break in the text would be the end of the reply, so it becomes a space.
+    /// Writes `-text`. Line breaks are replaced by spaces, because they would end the reply.
     package static func error(_ text: String, into out: inout ByteBuffer) {
         out.writeInteger(UInt8(ascii: "-"))
         for byte in text.utf8 { out.writeInteger(byte == 13 || byte == 10 ? 32 : byte) }
         self.endLine(&out)
     }
 
-    /// `:number`.
+    /// Writes `:number`.
     package static func integer(_ value: Int64, into out: inout ByteBuffer) {
         self.header(UInt8(ascii: ":"), value, &out)
     }
 
-    /// `$length`, then the bytes.
+    /// Writes `$length`, followed by the bytes.
     package static func bulk(_ bytes: ByteBuffer, into out: inout ByteBuffer) {
         bytes.withUnsafeReadableBytes { bytes in
             _ = out.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headerBytesMax + bytes.count + 2) { room in
@@ -43,12 +43,12 @@ package enum ReplyEncoder {
         }
     }
 
-    /// `$count`; that many bytes and the end of a line must follow.
+    /// Writes `$count`. The caller must then write that many bytes and CR LF.
     package static func beginBulk(count: Int, into out: inout ByteBuffer) {
         self.header(UInt8(ascii: "$"), Int64(count), &out)
     }
 
-    /// Nothing there: `$-1`, or `_` in RESP3.
+    /// Writes a null: `$-1` in RESP2, or `_` in RESP3.
     package static func null(_ version: ProtocolVersion, into out: inout ByteBuffer) {
         switch version {
         case .two: out.writeStaticString("$-1\r\n")
@@ -56,12 +56,12 @@ package enum ReplyEncoder {
         }
     }
 
-    /// `*count`; that many replies must follow.
+    /// Writes `*count`. The caller must then write that many replies.
     package static func array(count: Int, into out: inout ByteBuffer) {
         self.header(UInt8(ascii: "*"), Int64(count), &out)
     }
 
-    /// Any reply.
+    /// Writes any reply.
     package static func write(_ reply: Reply, _ version: ProtocolVersion, into out: inout ByteBuffer) {
         switch reply {
         case .simple(let text): self.simple(text, into: &out)
@@ -114,17 +114,18 @@ package enum ReplyEncoder {
         }
     }
 
-    /// CR LF.
+    /// Writes CR LF.
     package static func endLine(_ out: inout ByteBuffer) { out.writeInteger(0x0D0A as UInt16) }
 
-    /// A mark, a sign, 19 digits and the end of the line.
+    /// The size of a type byte, a sign, 19 digits and CR LF.
     private static let headerBytesMax = 23
 
     private static func header(_ mark: UInt8, _ value: Int64, _ out: inout ByteBuffer) {
         out.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headerBytesMax) { self.header(mark, value, in: $0) }
     }
 
-    /// Begins `room` with a line of a mark and a decimal number, written without a detour over text; returns where that ends.
+    /// Writes a type byte, a decimal number and CR LF at the start of `room`, without creating a string. Returns the
+    /// end offset.
     private static func header(_ mark: UInt8, _ value: Int64, in room: UnsafeMutableRawBufferPointer) -> Int {
         (room[0], room[1]) = (mark, UInt8(ascii: "-"))
         let first = value < 0 ? 2 : 1
@@ -139,7 +140,7 @@ package enum ReplyEncoder {
         return end + 2
     }
 
-    /// Writes bytes and the end of a line; returns where that ends.
+    /// Writes `bytes` and CR LF at `start`. Returns the end offset.
     private static func line(_ bytes: UnsafeRawBufferPointer, in room: UnsafeMutableRawBufferPointer, at start: Int)
         -> Int
     {

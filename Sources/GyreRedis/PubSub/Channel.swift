@@ -1,10 +1,11 @@
 import NIOCore
 
-/// The names that messages are published under.
+/// The names of pub/sub channels.
 ///
-/// Shard channels have names of their own. Within and between nodes they are channels behind a prefix that no client can use, and no pattern matches.
+/// Shard channels have a separate namespace. Within and between nodes, they are ordinary channels with a prefix that no
+/// client can use and no pattern matches.
 enum Channel {
-    /// The longest one; each is matched against all patterns.
+    /// The maximum length of a name. It is limited because each name is matched against all patterns.
     private static let bytesMax = 64 << 10
     private static let shardPrefix = ByteBuffer(string: "\0shard:")
 
@@ -15,7 +16,7 @@ enum Channel {
             limit: "ERR a channel name must be at most \(Self.bytesMax) bytes long, not \(name.readableBytes)")
     }
 
-    /// Where the message of a `PUBLISH` or `SPUBLISH` goes.
+    /// Returns the internal name of the channel of a `PUBLISH` or `SPUBLISH`.
     static func target(of arguments: Arguments) throws(ReplyError) -> ByteBuffer {
         try Self.check(arguments[1])
         if arguments.keyword(0) == "SPUBLISH" { return Self.shard(arguments[1]) }
@@ -25,7 +26,7 @@ enum Channel {
         return arguments[1]
     }
 
-    /// The shard channel that clients know by that name.
+    /// Returns the internal name of a shard channel.
     static func shard(_ name: ByteBuffer) -> ByteBuffer {
         var channel = Self.shardPrefix
         channel.writeImmutableBuffer(name)

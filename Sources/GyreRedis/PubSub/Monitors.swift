@@ -17,9 +17,9 @@ final class Monitors {
 
     private static let countMax = 16
     private static let arguments = Arguments([ByteBuffer(string: "monitor")])
-    /// What is shown of one argument, and from which length on a line gets no further one.
+    /// The number of bytes shown of one argument, and the line length after which further arguments are omitted.
     private static let (argumentBytesMax, lineBytesMax) = (1 << 10, 8 << 10)
-    /// Of commands that may carry a secret: how many words are shown.
+    /// The number of leading words that are shown for commands that may contain a secret.
     private static let openWords = ["auth": 1, "hello": 2, "acl": 2, "config": 3, "sentinel": 3]
     private static let escapes: [UInt8: String] = [
         7: "\\a", 8: "\\b", 9: "\\t", 10: "\\n", 13: "\\r", 34: "\\\"", 92: "\\\\",
@@ -39,7 +39,7 @@ final class Monitors {
     var isEmpty: Bool { self.clients.isEmpty }
     func remove(_ client: Client) { self.clients.removeAll { $0 === client } }
 
-    /// Hands every monitor a line behind the time. One whose user may see it no more is disconnected.
+    /// Sends a line with a timestamp to every monitor. A monitor whose user has lost the permission is disconnected.
     func show(_ line: ByteBuffer) {
         let now = self.service.host.clusterTime.milliseconds
         var bytes = ByteBuffer(string: "+\(now / 1_000).\(String(1_000 + now % 1_000).dropFirst())000 ")
@@ -55,7 +55,7 @@ final class Monitors {
         }
     }
 
-    /// A command as Redis shows it, in printable ASCII.
+    /// Formats a command as Redis's `MONITOR` does, in printable ASCII.
     static func line(_ command: Command, _ arguments: Arguments, in bucket: ByteBuffer, from origin: String)
         -> ByteBuffer
     {
@@ -82,7 +82,7 @@ final class Monitors {
     }
 }
 
-/// The calls of one script, kept for monitors until it has left its thread. Pure value.
+/// The calls of one script, which are buffered for monitors until the script has finished on its thread.
 struct MonitoredCalls {
     private static let bytesMax = 64 << 10
 

@@ -4,16 +4,16 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// `notify-keyspace-events`. Of two settings the later one counts. Pure value.
+/// The value of `notify-keyspace-events`. Of two settings, the later one wins.
 struct NotificationSetting: Comparable {
     private static let all = String(KeyEvent.Class.allCases.map(\.rawValue))
 
     /// The letters of the classes, and `K` and `E`.
     private let letters: Set<Character>
-    /// When it was set, in the cluster's milliseconds; 0 for never.
+    /// When the setting was made, in milliseconds of cluster time, or 0 if it has never been set.
     let setAt: UInt64
 
-    /// The one that nobody has set.
+    /// Creates the default setting.
     init() { (self.letters, self.setAt) = ([], 0) }
 
     init(_ text: ByteBuffer, setAt: UInt64) throws(ReplyError) {
@@ -30,7 +30,8 @@ struct NotificationSetting: Comparable {
 
     func contains(_ letter: Character) -> Bool { self.letters.contains(letter) }
 
-    /// As Redis shows it. Without a setting it names the classes of `del` and `expired`, which libraries look for.
+    /// The value as Redis shows it. The default names the classes of `del` and `expired`, because libraries check for
+    /// them.
     var text: String {
         guard self.setAt > 0 else { return "gxKE" }
         return (self.letters.isSuperset(of: Self.all) ? "A" : Self.all.filter(self.contains))
@@ -53,8 +54,8 @@ struct NotificationSetting: Comparable {
     static func < (a: Self, b: Self) -> Bool { (a.setAt, a.text) < (b.setAt, b.text) }
 }
 
-/// Keyspace notifications. They cost something on every node, and so are sent only while somebody has subscribed to them: a node with such a
-/// subscriber says so every ten seconds, and on each new link.
+/// Keyspace notifications. They cost work on every node, so they are sent only while there is a subscriber. A node with
+/// such a subscriber announces that every ten seconds, and on each new link.
 final class Notifications {
     private static let interval = TimeSpan.seconds(10)
 
@@ -62,21 +63,22 @@ final class Notifications {
     var setting = NotificationSetting() { didSet { if self.setting != oldValue, self.isWanted { self.announce() } } }
     /// How many subscriptions of this node are to keyspace channels.
     private var subscriptions = 0
-    /// How many are to patterns such as `*`, which get only the notifications that the setting asks for.
+    /// The number of subscriptions to patterns such as `*`, which get only the notifications that the setting enables.
     private var widePatterns = 0
     private var announceAt = Instant.start
-    /// Until then somebody wants to hear of this node's keys.
+    /// Notifications are sent until this time, which each announcement of a subscriber extends.
     private var wantedUntil = Instant.start
 
     init(_ service: RedisService) { self.service = service }
 
-    /// Whether a channel is one of notifications.
+    /// Whether `channel` is a keyspace or keyevent channel.
     static func isNotificationChannel(_ channel: ByteBuffer) -> Bool {
         let bytes = channel.readableBytesView
         return bytes.starts(with: "__keyspace@".utf8) || bytes.starts(with: "__keyevent@".utf8)
     }
 
-    /// The database that such a channel is about, and the key unless the messages name it; nil where it names no database.
+    /// Returns the database of a notification channel, and the key for a keyspace channel. Returns nil if the channel
+    /// names no database.
     static func subject(of channel: ByteBuffer) -> (bucket: ByteBuffer, key: ByteBuffer?)? {
         let rest = channel.readableBytesView.dropFirst("__keyspace@".utf8.count)
         let digits = rest.prefix(2).prefix { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
@@ -87,7 +89,7 @@ final class Notifications {
         return (Database.buckets[database], namesKey ? ByteBuffer(rest.dropFirst(digits.count + 3)) : nil)
     }
 
-    /// A client of this node has subscribed, or unsubscribed.
+    /// Records that a client of this node has subscribed or unsubscribed.
     func note(_ subscription: Subscription, isSubscribed: Bool) {
         let (name, wasWanted) = (subscription.name.readableBytesView, self.isWanted)
         if name.starts(with: "__key".utf8) {
@@ -102,7 +104,8 @@ final class Notifications {
         self.subscriptions > 0 || self.widePatterns > 0 && (self.setting.contains("K") || self.setting.contains("E"))
     }
 
-    /// Whether a pattern that matches the channel gets the message. What is sent without a setting is only for those that ask for notifications.
+    /// Whether a pattern that matches the channel receives the message. `del` and `expired` are sent even if the
+    /// setting does not enable them, but then only to patterns that begin with `__key`.
     func reaches(_ pattern: ByteBuffer, _ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
         guard Self.isNotificationChannel(channel), !pattern.readableBytesView.starts(with: "__key".utf8) else {
             return true
@@ -131,14 +134,14 @@ final class Notifications {
         self.onWanted()
     }
 
-    /// Somebody on some node has subscribed.
+    /// Turns notifications on, because some node has a subscriber.
     func onWanted() {
         self.wantedUntil = self.service.host.instant.advanced(by: Self.interval * 3)
         self.service.executor.wantsEvents = true
         self.service.host.reportChanges(for: Self.interval * 3)
     }
 
-    /// Reports a write that no command of the executor has named.
+    /// Sends the notification for a write that did not go through the executor.
     func send(_ change: Change) {
         switch change.kind {
         case .set(let hasTTL):
@@ -154,7 +157,7 @@ final class Notifications {
         guard self.service.executor.wantsEvents, let database = Database.buckets.firstIndex(of: event.name.bucket)
         else { return }
         let isSet = self.setting.contains(event.class.rawValue)
-        // Who has not asked for renames hears that the key is gone.
+        // If the class of a rename or move is not enabled, the source key is reported as deleted.
         let name = event.event.hasSuffix("_from") && !isSet ? "del" : event.event
         let needsNoSetting = name == "del" || name == "expired"
         if needsNoSetting || isSet && self.setting.contains("K") {

@@ -1,10 +1,12 @@
 import GyreBase
 import NIOCore
 
-/// Which updates of this node's subscriber counts each peer has acknowledged, and the replies that wait for that.
+/// Tracks which updates of this node's subscriber counts each peer has acknowledged, and the replies that wait for
+/// these acknowledgements.
 ///
 /// A peer sends a message only to nodes whose subscriptions it knows. The reply to `SUBSCRIBE` therefore waits until
-/// the peers know of it, but not for long: one sick node must not block the subscribers of all others.
+/// the peers know of the subscription. The wait is short, because one unhealthy node must not block the subscribers of
+/// all others.
 struct SubscriptionAcknowledgements {
     private struct Waiter {
         let serial: UInt64
@@ -14,7 +16,7 @@ struct SubscriptionAcknowledgements {
 
     /// How long a reply waits for a peer.
     private static let waitMax = TimeSpan.seconds(1)
-    /// How long it waits for a peer that is slow, cannot be reached, or has let an earlier reply wait in vain. A peer
+    /// How long a reply waits for a peer that is slow, is unreachable, or has made an earlier reply time out. A peer
     /// whose disk is slow still answers within this time.
     private static let slowWaitMax = TimeSpan.milliseconds(50)
     /// An update that is not acknowledged is repeated this often.
@@ -23,9 +25,9 @@ struct SubscriptionAcknowledgements {
     /// The serial number of the last update with a new subscription.
     var required: UInt64 = 0
     private var acknowledged: [NodeID: UInt64] = [:]
-    /// The peers for which a reply has waited in vain, and which have not answered since.
+    /// The peers that have made a reply time out, and have not answered since.
     private var silent: Set<NodeID> = []
-    /// In the order of their arrival. Each belongs to a pending command, whose number is limited.
+    /// The waiters in arrival order. Their number is bounded, because each belongs to a pending command.
     private var waiters = CircularBuffer<Waiter>()
     /// Nil when all peers had acknowledged `required` at the last check.
     private var repeatAt: Instant?
@@ -34,7 +36,7 @@ struct SubscriptionAcknowledgements {
         peers.contains { self.acknowledged[$0, default: 0] < serial }
     }
 
-    /// An update that wants acknowledgements has been sent. It also stands for all earlier ones.
+    /// Records that an update has been sent that requests acknowledgements. It also covers all earlier updates.
     mutating func noteSent(at now: Instant) { self.repeatAt = now.advanced(by: Self.repeatInterval) }
 
     mutating func note(_ serial: UInt64, from node: NodeID) {
@@ -52,7 +54,7 @@ struct SubscriptionAcknowledgements {
         if self.repeatAt == nil { self.noteSent(at: now) }
     }
 
-    /// Removes the waiters that need not wait any longer, and returns what they wait to do.
+    /// Removes the waiters that need not wait any longer, and returns their callbacks.
     mutating func takeFinished(peers: [NodeID], isPrompt: (NodeID) -> Bool, at now: Instant) -> [() -> Void] {
         var finished: [() -> Void] = []
         while let waiter = self.waiters.first {

@@ -46,11 +46,11 @@ final class SubscriptionExchange {
         init(_ memory: any Memory) { self.reservation = Reservation(in: memory) }
     }
 
-    // The first byte of a message; never renumber.
+    // The first byte of a message. Never change these values.
     private enum Message: UInt8 {
-        /// Some counts.
+        /// Counts that are merged with the known ones.
         case counts = 0
-        /// The same, in place of all that is known of the sender.
+        /// Counts that replace all known counts of the sender.
         case allCounts = 1
         case digest = 2
         /// Asks for all counts.
@@ -120,7 +120,7 @@ final class SubscriptionExchange {
     /// Whether the reply to a `SUBSCRIBE` must wait for acknowledgements of this update.
     func isAwaited(serial: UInt64) -> Bool { self.acknowledgements.isMissing(serial, from: self.service.links.current) }
 
-    /// Calls `body` when the peers have acknowledged this update, or have had their time to do so.
+    /// Calls `body` when the peers have acknowledged this update, or when the wait has timed out.
     func whenAcknowledged(serial: UInt64, _ body: @escaping () -> Void) {
         self.acknowledgements.addWaiter(for: serial, at: self.service.host.instant, body)
     }
@@ -177,8 +177,8 @@ final class SubscriptionExchange {
             endsWithUpdate: self.service.links.current.contains(node))
     }
 
-    /// Sends the digest to one peer or to all. The setting of keyspace notifications goes along, so that a node that
-    /// starts learns it.
+    /// Sends the digest to one peer, or to all if `node` is nil. The message includes the keyspace notification
+    /// setting, so that a starting node learns it.
     func sendDigest(to node: NodeID?) {
         let digest = self.service.subscriptions.digest
         guard digest != 0 || self.service.notifications.setting.setAt > 0 else { return }
@@ -278,7 +278,7 @@ final class SubscriptionExchange {
             self.setComplete(digest == peer.digest, node)
             if !peer.isComplete { self.requestAll(from: node) }
         }
-        // Complete or not, the peer now gets every message that its subscribers need.
+        // Whether or not its counts are complete, the peer now gets every message that its subscribers need.
         guard flags.contains(.wantsAcknowledgement) else { return }
         var writer = self.writer(.acknowledgement)
         writer.writeInteger(process)
@@ -313,7 +313,7 @@ final class SubscriptionExchange {
         }
     }
 
-    /// A count for which there is no memory is left out, and asked for again.
+    /// Stores a peer's count. If there is no memory for it, it is dropped, and later requested again.
     private func set(_ subscription: Subscription, _ count: Int, of node: NodeID) {
         let peer = self.peer(node)
         let old = peer.counts[subscription] ?? 0

@@ -8,38 +8,39 @@ struct Subscription: Hashable {
     let name: ByteBuffer
     let isPattern: Bool
 
-    /// By which commands it begins and ends.
+    /// The kind of a subscription. Each kind has its own commands.
     enum Kind { case channel, pattern, shard }
 
     var kind: Kind { self.isPattern ? .pattern : Channel.isShard(self.name) ? .shard : .channel }
 
-    /// About what it takes to keep it.
+    /// The approximate memory used by the subscription.
     var bytes: Int {
         self.name.readableBytes + 4 * Reservation.itemBytes
             + (self.isPattern ? GlobPattern.keptBytes(of: self.name) : 0)
     }
 
-    /// The share of so many subscribers in the digest of a node.
+    /// Returns what this subscription contributes to a node's digest if it has `count` subscribers.
     func digest(count: Int) -> UInt64 {
         count == 0 ? 0 : StableHash.xxh3(self.name, seed: UInt64(count) << 1 | (self.isPattern ? 1 : 0))
     }
 }
 
 extension Sequence<Subscription> {
-    /// In an order that is the same in every run.
+    /// The subscriptions in a deterministic order.
     var ordered: [Subscription] { self.map { ($0.digest(count: 1), $0) }.sorted { $0.0 < $1.0 }.map(\.1) }
 }
 
-/// Who has subscribed to what: the clients of this node, and how many there are on others. A message is kept for nobody.
+/// The subscribers of this node, and the numbers of subscribers on other nodes. Messages are not stored for later
+/// delivery.
 ///
 /// `SubscriptionExchange` keeps the counts of other nodes up to date, so `PUBLISH` counts the cluster's subscribers
 /// without a round trip.
 final class Subscriptions {
     private final class Entry {
         var clients: [UInt64: Client] = [:]
-        /// Subscribers of other nodes.
+        /// The number of subscribers on other nodes.
         var elsewhere = 0
-        /// The nodes of those subscribers.
+        /// The other nodes that have subscribers.
         var nodes: [NodeID] = []
         /// The serial number of the update that announces the first subscriber of this node.
         var serial: UInt64 = 0
@@ -49,7 +50,7 @@ final class Subscriptions {
         var count: Int { self.clients.count + self.elsewhere }
     }
 
-    /// What it takes to look at a pattern and to hand a client a message, in steps of matching.
+    /// The costs of examining a pattern and of delivering a message to a client, in matching steps.
     private static let (lookSteps, pushSteps) = (16, 128)
 
     private unowned let service: RedisService
@@ -59,9 +60,9 @@ final class Subscriptions {
     private var patternCounts: [NodeID: Int] = [:]
     /// The digest of this node's counts.
     private(set) var digest: UInt64 = 0
-    /// The steps that deliveries have taken in one event.
+    /// The steps that deliveries have taken while the current event is handled.
     private var spent = (at: Instant.start, steps: 0)
-    /// Messages for which that event had no steps left, and those behind them.
+    /// The messages that exceeded the step budget of their event, and all messages after them.
     private var backlog = CircularBuffer<(message: ByteBuffer, channel: ByteBuffer)>()
     private var backlogBytes: Reservation
     private var isBacklogDue = false
@@ -91,7 +92,7 @@ final class Subscriptions {
 
     // MARK: - Clients of this node
 
-    /// Adds a subscriber or takes one away; `SubscriptionExchange.sendChanges` follows.
+    /// Adds or removes a subscriber. The caller must then call `SubscriptionExchange.sendChanges`.
     func set(_ client: Client, _ subscription: Subscription, isSubscribed: Bool) {
         self.change(subscription) { entry in
             let isFirst = isSubscribed && entry.clients.isEmpty
@@ -107,7 +108,7 @@ final class Subscriptions {
     /// How many clients of this node have the subscription.
     func localCount(of subscription: Subscription) -> Int { self.entry(subscription)?.clients.count ?? 0 }
 
-    /// The serial number of the update from which on the peers know that this node has the subscription.
+    /// The serial number of the first update that tells the peers about this subscription.
     func serial(of subscription: Subscription) -> UInt64 { self.entry(subscription)?.serial ?? 0 }
 
     /// The subscriptions of this node's clients.
@@ -120,11 +121,12 @@ final class Subscriptions {
         return all.ordered
     }
 
-    /// Hands a message to the subscribers of this node: at once, unless many messages meet many patterns or subscribers.
+    /// Delivers a message to the subscribers of this node. If the step budget of the current event is used up, the
+    /// message is queued.
     func deliver(_ message: ByteBuffer, on channel: ByteBuffer) {
         guard !self.isEmpty else { return }
         guard !self.backlog.isEmpty || !self.hasStepsLeft else { return self.push(message, on: channel) }
-        // Without memory the oldest go out now.
+        // If there is no memory for the backlog, deliver its oldest messages now.
         while !self.backlogBytes.grow(by: Self.bytes(message, channel)) {
             guard !self.backlog.isEmpty else { return self.push(message, on: channel) }
             self.pushOldest()
@@ -179,7 +181,7 @@ final class Subscriptions {
         for (name, entry) in found.matching where self.service.notifications.reaches(name, message, on: channel) {
             push([.text("pmessage"), .bulk(name)], to: entry)
         }
-        // A subscriber must not miss a message and go on.
+        // Disconnect the subscribers whose patterns could not be matched, so that they do not silently miss a message.
         for entry in found.untold {
             for (_, client) in entry.clients.sorted(by: { $0.key < $1.key }) {
                 self.service.host.warn(
@@ -190,7 +192,7 @@ final class Subscriptions {
         }
     }
 
-    /// Hands each subscriber of this node the messages that are meant for it.
+    /// Sends each local subscriber of `channel` the messages that `messages` returns for that client.
     func tell(on channel: ByteBuffer, byPatterns: Bool, messages: (Client) -> [ByteBuffer]) {
         func tell(_ head: [Reply], to entry: Entry?) {
             for client in (entry?.clients ?? [:]).values {
@@ -206,8 +208,9 @@ final class Subscriptions {
         }
     }
 
-    /// Each pattern has an equal share of the steps. Those that need more share as many again, the shortest first; `untold` are those for which
-    /// none were left.
+    /// Finds the patterns that match a channel. Each pattern first gets an equal share of the step limit. Those that
+    /// need more then share a second budget of the same size, shortest pattern first. `untold` has the patterns for
+    /// which no steps were left.
     private func patterns(matching channel: ByteBuffer) -> (
         matching: [(ByteBuffer, Entry)], untold: [Entry], steps: Int
     ) {
@@ -235,9 +238,9 @@ final class Subscriptions {
         return (matching, untold, taken + GlobPattern.stepsMax - steps)
     }
 
-    // MARK: - The cluster's
+    // MARK: - Cluster-wide counts
 
-    /// How many get a message on a channel, by its name or by a pattern.
+    /// Returns how many subscribers receive a message on a channel, by its name or by a pattern.
     func receivers(of channel: ByteBuffer) -> Int {
         self.patterns(matching: channel).matching.reduce(self.count(of: channel)) { $0 + $1.1.count }
     }
@@ -251,7 +254,7 @@ final class Subscriptions {
 
     // MARK: - Clients of other nodes
 
-    /// The number of a peer's clients that have a subscription has changed.
+    /// Updates the number of a peer's clients that have a subscription.
     func setCount(of subscription: Subscription, at node: NodeID, from old: Int, to new: Int) {
         precondition(old != new)
         self.change(subscription) { entry in

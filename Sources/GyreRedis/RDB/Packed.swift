@@ -1,7 +1,7 @@
 import GyreCausality
 import NIOCore
 
-/// Reads the elements that Redis packs into one string, one by one. Numbers come as text.
+/// Reads the elements of a listpack, ziplist or intset one by one. Numbers are returned as text.
 struct Packed {
     enum Layout {
         case listpack, ziplist, intset
@@ -9,9 +9,9 @@ struct Packed {
 
     private let layout: Layout
     private var input: RDBInput
-    /// The bytes of each number of an intset.
+    /// The size in bytes of each number in an intset.
     private var width: UInt32 = 0
-    /// How many elements the header still promises; nil where they were too many for it.
+    /// The number of remaining elements according to the header, or nil if the count was too large for the header.
     private var left: Int?
 
     init(_ bytes: ByteBuffer, _ layout: Layout) throws {
@@ -46,7 +46,7 @@ struct Packed {
             case .listpack:
                 let start = self.input.offset
                 let element = try self.listpackElement()
-                // Its length follows in digits of seven bits, in some versions with a leading zero.
+                // Skip the element's trailing length. It has seven bits per byte, and some versions add a leading zero.
                 let bits = Int.bitWidth - (self.input.offset - start).leadingZeroBitCount
                 let further = (bits - 1) / 7 + (try self.input.byte() == 0 ? 1 : 0)
                 try self.input.skip(UInt64(further))
@@ -78,7 +78,7 @@ struct Packed {
         }
     }
 
-    /// A number whose upper bits were in the byte before.
+    /// Reads the low byte of a number whose high bits were in the previous byte.
     private mutating func joined(_ high: UInt8) throws -> Int { Int(high) << 8 | Int(try self.input.byte()) }
 
     private mutating func listpackElement() throws -> ByteBuffer {
@@ -96,7 +96,7 @@ struct Packed {
     }
 
     private mutating func ziplistElement() throws -> ByteBuffer {
-        // The length of the element before.
+        // Skip the length of the previous element.
         if try self.input.byte() == 0xFE { try self.input.skip(4) }
         let first = try self.input.byte()
         switch first {
@@ -113,7 +113,7 @@ struct Packed {
         }
     }
 
-    /// Expands a string that was compressed with LZF: runs of literal bytes, and repetitions of earlier ones.
+    /// Decompresses an LZF string, which consists of literal runs and back-references.
     static func lzf(_ packed: ByteBuffer, _ length: Int) throws -> ByteBuffer {
         var (input, output) = (RDBInput(packed), ByteBuffer())
         var damage: RDBError { .damaged("a compressed string") }
@@ -129,7 +129,7 @@ struct Packed {
             let start = output.writerIndex - distance
             let end: Int = output.writerIndex + first >> 5 + Int(extra) + 2
             guard start >= 0 else { throw damage }
-            // A repetition may be longer than its distance, and then repeats itself.
+            // A back-reference may be longer than its distance, and then overlaps its own output.
             while output.writerIndex < end {
                 let count = min(end - output.writerIndex, output.writerIndex - start)
                 try output.copyBytes(at: start, to: output.writerIndex, length: count)
@@ -141,15 +141,15 @@ struct Packed {
     }
 }
 
-/// Packs elements as a listpack, the only form that the entries of a stream have.
+/// Encodes elements as a listpack, which is the only encoding for the entries of a stream.
 struct ListpackWriter {
     private var body = ByteBuffer()
     private var count = 0
 
-    /// Behind each element is its length, in digits of seven bits. Where those are two or more and all ones, older servers expect a leading
-    /// zero and later ones none; the RDB version does not say which.
+    /// Each element is followed by its length in seven-bit digits. If there are two or more digits and all their bits
+    /// are ones, older servers expect a leading zero and newer servers do not. The RDB version does not say which.
     private let hasLeadingZeros: Bool
-    /// Whether it has an element of such a length.
+    /// Whether an element has a length that older and newer servers encode differently.
     private(set) var isAmbiguous = false
 
     init(hasLeadingZeros: Bool) { self.hasLeadingZeros = hasLeadingZeros }

@@ -2,25 +2,29 @@ import GyreCausality
 import GyreData
 package import NIOCore
 
-/// Reads values in the encodings of Redis and Valkey. One that Gyre cannot hold is passed over without being kept, so the next can be read.
+/// Decodes values in the encodings of Redis and Valkey. A value that Gyre cannot store is skipped without being
+/// buffered, so that the next one can be read.
 struct RDBDecoder {
     var input: RDBInput
     let version: Int
     private var members = Collection(.set)
-    /// What is left of `expandedBytesMax`; below zero as soon as the value is known to be too large.
+    /// The remainder of `expandedBytesMax`. It becomes negative as soon as the value is known to be too large.
     var room = 0
-    /// A node takes no long list from a payload, which may expand to far more than it has room for; an import does.
+    /// Only an import raises this limit. A node accepts no long list in a payload, which could expand far beyond its
+    /// memory.
     var listBytesMax = Collection.bytesMax
-    /// The limit for clients, unless the file is an export of a cluster, where merges can have grown a collection beyond it.
+    /// The limit that applies to clients. It is raised for an export of a cluster, where merges can have grown a
+    /// collection beyond it.
     var collectionBytesMax = Collection.bytesMax
     private var bytesMax = Collection.bytesMax
 
-    /// What the strings of one value may expand to. More than a collection holds, since a stream still carries deleted entries.
+    /// The limit on the decompressed strings of one value. It exceeds the collection limit, because a stream can
+    /// contain deleted entries.
     private var expandedBytesMax: Int { 2 * self.collectionBytesMax }
 
     init(_ input: RDBInput, version: Int) { (self.input, self.version) = (input, version) }
 
-    /// Checks the end of a payload, and reads what is before it.
+    /// Verifies the footer of a `DUMP` payload, and prepares to decode its body.
     init(payload: ByteBuffer) throws {
         var footer = payload
         guard payload.readableBytes >= 10, let body = footer.readSlice(length: payload.readableBytes - 10),
@@ -36,7 +40,7 @@ struct RDBDecoder {
         return (self.version >= RDBVersion.valkey ? byte > fork : byte == fork) ? nil : RDBType(rawValue: byte)
     }
 
-    /// - Throws: `Unsupported` behind the value, or `RDBError`.
+    /// Decodes a value. Throws `RDBError`, or `Unsupported` after it has skipped the value.
     mutating func value(_ type: RDBType) throws -> RedisValue {
         self.room = self.expandedBytesMax
         switch type {
@@ -86,7 +90,7 @@ struct RDBDecoder {
         return .collection(self.members)
     }
 
-    /// Empty once the value is too large.
+    /// Reads a string. Returns an empty string once the value is too large.
     mutating func string() throws -> ByteBuffer {
         let bytes = try self.input.string(bytesMax: min(self.room, self.expandedBytesMax))
         self.room = bytes.map { self.room - $0.readableBytes } ?? -1
@@ -141,11 +145,11 @@ struct RDBDecoder {
         try self.add(name, ByteBuffer(string: score.text))
     }
 
-    /// An `expiry` of 0 is none.
+    /// Adds a member. An `expiry` of 0 means that it does not expire.
     private mutating func add(_ name: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until expiry: UInt64 = 0) throws {
         guard self.room >= 0 else { return }
         if self.members.kind == .list {
-            // With the same mark, a list that is stored twice merges into one.
+            // Use a fixed mark, so that two stored copies of the list merge into one.
             self.members.push([name], isFront: false) { 0 }
             if name.readableBytes > Segment.elementBytesMax { self.bytesMax = Collection.bytesMax }
         } else if !self.members.put(name, value, until: expiry == 0 ? nil : min(expiry, UInt64(Int64.max))) {
@@ -154,7 +158,8 @@ struct RDBDecoder {
         if self.members.bytes > self.bytesMax { self.room = -1 }
     }
 
-    /// Returns the name of its type: nine letters of six bits, above a version of ten.
+    /// Skips a module value and returns the name of its type. The type ID has nine six-bit letters, followed by a
+    /// ten-bit version.
     mutating func skipModule() throws -> String {
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
         let id = try self.input.number()
@@ -177,8 +182,7 @@ struct RDBDecoder {
 }
 
 extension RedisValue {
-    /// Reads what `DUMP` replies: type, value, version and checksum.
-    /// - Throws: `Unsupported` or `RDBError`.
+    /// Decodes a `DUMP` payload: type, value, version and checksum. Throws `Unsupported` or `RDBError`.
     package init(payload: ByteBuffer, mayBeLarge: Bool = false) throws {
         var decoder = try RDBDecoder(payload: payload)
         if mayBeLarge { decoder.collectionBytesMax = CollectionLimits.large.bytesMax }

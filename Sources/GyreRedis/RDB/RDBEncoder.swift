@@ -1,30 +1,31 @@
 import GyreCausality
 package import NIOCore
 
-/// Writes values in the plain encodings of the oldest RDB version that holds them; a server packs them as it loads. Pure value.
+/// Encodes values in the unpacked encodings of the oldest RDB version that can represent them. A server packs them when
+/// it loads them.
 package struct RDBEncoder {
     /// Redis keeps the expiry of a field in 48 bits.
     private static let fieldExpiryMax: UInt64 = 1 << 48 - 1
 
-    /// What was written and not taken away yet.
+    /// The encoded bytes that the caller has not removed yet.
     package var bytes = ByteBuffer()
-    /// The version that all of it needs.
+    /// The lowest RDB version that can represent everything written so far.
     package private(set) var version = RDBVersion.oldest
-    /// Whether a stream has a value of one of the two lengths that older and later servers pack differently.
+    /// Whether a stream has a value with one of the two lengths that older and newer servers encode differently.
     package internal(set) var isAmbiguous = false
-    /// The version of who will read it. The counters of streams are left out for one that has none; TTLs never are.
+    /// The RDB version of the target server. Stream counters are omitted if it does not support them. TTLs are never
+    /// omitted.
     let reader: Int
 
-    /// One without bytes.
     package init(for reader: Int = RDBVersion.fieldExpiry) { self.reader = reader }
 
-    /// The first bytes of a file with all that was written. Their count is the same for each version.
+    /// The file header for everything written so far. It has the same length in every version.
     package var header: ByteBuffer {
         let name = self.version >= RDBVersion.valkey ? "VALKEY" : "REDIS"
         return ByteBuffer(string: name + String(10_000 + self.version).suffix(9 - name.count))
     }
 
-    /// All that was written, with version and checksum behind it.
+    /// The encoded bytes, followed by the version and the checksum.
     var payload: ByteBuffer {
         var bytes = self.bytes
         bytes.writeInteger(UInt16(self.version), endianness: .little)
@@ -32,20 +33,20 @@ package struct RDBEncoder {
         return bytes
     }
 
-    /// The source of a function library.
+    /// Writes the source of a function library.
     package mutating func add(library code: ByteBuffer) {
         self.version = max(self.version, RDBVersion.streamCounters)
         self.bytes.writeInteger(RDBOpcode.library.rawValue)
         self.string(code)
     }
 
-    /// The keys that follow belong to this database.
+    /// Selects the database of the keys that follow.
     package mutating func select(_ database: Int) {
         self.bytes.writeInteger(RDBOpcode.database.rawValue)
         self.number(database)
     }
 
-    /// A key of a file, without the fields that have expired by `now`.
+    /// Writes a key to a file, omitting the fields that have expired by `now`.
     package mutating func add(_ key: ByteBuffer, _ value: RedisValue, expiry: UInt64?, at now: UInt64) {
         if let expiry {
             self.bytes.writeInteger(RDBOpcode.expiry.rawValue)
@@ -54,10 +55,10 @@ package struct RDBEncoder {
         self.write(value, key: key, at: now)
     }
 
-    /// Ends a file, but for its checksum.
+    /// Writes the end marker of a file. The caller appends the checksum.
     package mutating func end() { self.bytes.writeInteger(RDBOpcode.end.rawValue) }
 
-    /// Equal values give equal bytes.
+    /// Writes a value. Equal values produce equal bytes.
     package mutating func write(_ value: RedisValue, key: ByteBuffer? = nil, at now: UInt64) {
         switch value {
         case .string(let bytes):
@@ -137,7 +138,7 @@ package struct RDBEncoder {
 }
 
 extension RedisValue {
-    /// What `DUMP` replies.
+    /// Returns the value as a `DUMP` payload.
     package func payload(at now: UInt64) -> ByteBuffer {
         var encoder = RDBEncoder()
         encoder.write(self, at: now)

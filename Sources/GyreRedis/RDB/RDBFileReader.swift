@@ -2,21 +2,20 @@ import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// A key of a Redis server, which may be beyond Gyre's limits. Pure value.
+/// A key of a Redis server, which may be beyond Gyre's limits.
 package struct SourceKey: Hashable, Sendable {
     package let database: Int
     package let key: ByteBuffer
 
-    /// Joins the two.
     package init(_ database: Int, _ key: ByteBuffer) { (self.database, self.key) = (database, key) }
 }
 
-/// A key with what a file or a server has under it. Pure value.
+/// A key with its value in a file or on a server.
 package struct SourceEntry: Sendable {
-    /// Why a key's value is not at hand.
+    /// Why a key's value is not available.
     package enum Problem: Error, Sendable {
         case unsupported(Unsupported)
-        /// The server did not hand it over intact, for this reason.
+        /// The server did not return the value intact, for the given reason.
         case unreadable(String)
     }
 
@@ -26,7 +25,7 @@ package struct SourceEntry: Sendable {
     /// In milliseconds since 1970.
     package let expiry: UInt64?
 
-    /// Keeps it if `read` finds the value unsupported.
+    /// Creates an entry with the value that `read` returns. An `Unsupported` error is stored instead of being thrown.
     package init(_ key: SourceKey, expiry: UInt64? = nil, read: () throws -> RedisValue?) rethrows {
         (self.key, self.expiry) = (key, expiry)
         var result: Result<RedisValue?, Unsupported>
@@ -46,7 +45,7 @@ package struct SourceEntry: Sendable {
     }
 }
 
-/// Reads an RDB file key by key. Only its end shows that the checksum is right.
+/// Reads an RDB file key by key. The checksum is verified only at the end of the file.
 package struct RDBFileReader {
     /// What a file holds.
     package enum Item {
@@ -55,14 +54,14 @@ package struct RDBFileReader {
         case library(ByteBuffer)
     }
 
-    /// Keys and libraries that are longer are not even read for their names.
+    /// Longer key names and libraries are skipped, and read as empty.
     private static let textBytesMax = 16 << 20
-    /// Longer properties are of no interest.
+    /// Longer properties are skipped.
     private static let propertyBytesMax = 256
     /// A server that streams a snapshot ends it with this many hexadecimal digits, and `redis-cli --rdb -` passes them on.
     private static let endMarkBytes = 40
 
-    /// What has been learned so far; complete at the end of the file.
+    /// What is known about the file's origin so far. It is complete at the end of the file.
     package private(set) var origin = RDBOrigin()
     /// The databases whose collections may be large.
     package var largeDatabases: Set<Int> = []
@@ -88,7 +87,7 @@ package struct RDBFileReader {
         }
     }
 
-    /// Nil at the end.
+    /// Returns the next item, or nil at the end of the file.
     package mutating func next() throws -> Item? {
         do { return try self.read() } catch let error as RDBError {
             throw RDBError("\(error) (at byte \(self.decoder.input.offset))")
@@ -164,7 +163,7 @@ package struct RDBFileReader {
 
     private mutating func finish() throws {
         let sum = self.decoder.input.checksum.value
-        // With `rdbchecksum no` it is zero, and before version 5 there is none.
+        // The checksum is zero with `rdbchecksum no`, and absent before version 5.
         if self.version >= 5, ![0, sum].contains(try self.decoder.input.fixed(UInt64.self)) { throw RDBError.checksum }
         if try self.decoder.input.has(1), try !self.readEndMark() {
             throw RDBError("there is more data after the end of the snapshot, so this may be an append-only file")

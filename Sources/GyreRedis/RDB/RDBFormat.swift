@@ -1,22 +1,22 @@
 package import NIOCore
 
-/// The versions of the RDB format that have something new for Gyre's types.
+/// The RDB versions that introduced features relevant to Gyre's types.
 package enum RDBVersion {
-    /// The first with `DUMP`: Redis 2.6.
+    /// The first version with `DUMP`: Redis 2.6.
     package static let oldest = 6
     /// Scores as doubles: Redis 4.
     static let scores = 8
-    /// Redis 5 and 6.
+    /// Streams: Redis 5 and 6.
     package static let streams = 9
-    /// The counters behind the lag of a consumer group, and functions: Redis 7.0.
+    /// Functions, and the counters from which the lag of a consumer group is computed: Redis 7.0.
     package static let streamCounters = 10
     /// TTLs of hash fields: Redis 7.4.
     package static let fieldExpiry = 12
-    /// Valkey 9, from which on the type numbers above 21 mean something else than in Redis.
+    /// Valkey 9. From this version on, type numbers above 21 have different meanings than in Redis.
     package static let valkey = 80
 }
 
-/// The byte before a value, which says its type and encoding.
+/// The byte before a value, which identifies its type and encoding.
 enum RDBType: UInt8 {
     case string = 0
     case list, set, sortedWithTexts, hash, sorted
@@ -28,7 +28,7 @@ enum RDBType: UInt8 {
     case expiringHashListpack, streamWithProducers, streamWithReleases, array
 }
 
-/// The byte before anything else in a file.
+/// The byte before any item of a file that is not a value.
 enum RDBOpcode: UInt8 {
     case keyMetadata = 243
     case slotSizes, library
@@ -38,7 +38,7 @@ enum RDBOpcode: UInt8 {
 
 /// Bytes that cannot be read as RDB.
 package struct RDBError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What is wrong, for a person.
+    /// A human-readable description of the problem.
     package let description: String
 
     init(_ description: String) { self.description = description }
@@ -52,19 +52,18 @@ package struct RDBError: Error, Equatable, Sendable, CustomStringConvertible {
     static func damaged(_ part: String) -> RDBError { RDBError("\(part) is damaged") }
 }
 
-/// The checksum of RDB: CRC-64 with the Jones polynomial, reflected. Pure value.
+/// The checksum of RDB: CRC-64 with the Jones polynomial, reflected.
 package struct CRC64: Sendable {
     private static let table: [UInt64] = (0..<256).map { (byte: UInt64) in
         (0..<8).reduce(byte) { (sum: UInt64, _: Int) in sum & 1 == 0 ? sum >> 1 : sum >> 1 ^ 0x95AC_9329_AC4B_C9B5 }
     }
 
-    /// Of all bytes so far.
+    /// The checksum of all bytes added so far.
     package private(set) var value: UInt64 = 0
 
-    /// Begins with these bytes.
     package init(_ bytes: ByteBuffer = ByteBuffer()) { self.add(bytes) }
 
-    /// Goes on with these.
+    /// Adds bytes to the checksum.
     package mutating func add(_ bytes: ByteBuffer) {
         var sum = self.value
         Self.table.withUnsafeBufferPointer { table in

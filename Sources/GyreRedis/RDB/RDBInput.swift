@@ -1,8 +1,8 @@
 import NIOCore
 
-/// Reads the numbers and strings of RDB from bytes that may come in pieces. It holds no more than one string and one piece.
+/// Reads RDB numbers and strings from input that may arrive in chunks. It buffers at most one string and one chunk.
 struct RDBInput {
-    /// The next piece; an empty one at the end.
+    /// Returns the next chunk, or an empty buffer at the end.
     private let more: () throws -> ByteBuffer
     private var buffer: ByteBuffer
     /// Count and checksum of the bytes before `buffer`.
@@ -15,7 +15,7 @@ struct RDBInput {
     /// How many bytes were read.
     var offset: Int { self.passed.bytes + self.buffer.readerIndex }
 
-    /// Their checksum.
+    /// The checksum of the bytes that were read.
     var checksum: CRC64 {
         var (sum, read) = (self.passed.sum, self.buffer)
         read.moveReaderIndex(to: 0)
@@ -24,7 +24,7 @@ struct RDBInput {
         return sum
     }
 
-    /// Whether so many bytes follow.
+    /// Whether at least `count` more bytes are available.
     mutating func has(_ count: Int) throws -> Bool {
         while self.buffer.readableBytes < count {
             let piece = try self.more()
@@ -59,10 +59,10 @@ struct RDBInput {
     /// The next byte, without consuming it; nil at the end.
     mutating func peek() throws -> UInt8? { try self.has(1) ? self.buffer.readableBytesView.first : nil }
 
-    /// Milliseconds since 1970; 0 for any time before.
+    /// Reads a time in milliseconds since 1970. Earlier times are returned as 0.
     mutating func time() throws -> UInt64 { UInt64(clamping: try self.fixed(Int64.self)) }
 
-    /// A length or a count.
+    /// Reads a length or a count.
     mutating func number() throws -> UInt64 { try self.number(after: try self.byte()) }
 
     mutating func skip(numbers count: Int) throws { for _ in 0..<count { _ = try self.number() } }
@@ -77,7 +77,7 @@ struct RDBInput {
         }
     }
 
-    /// A string in any encoding; nil for a longer one, which is passed over.
+    /// Reads a string in any encoding. A string longer than `bytesMax` is skipped, and nil is returned.
     mutating func string(bytesMax: Int) throws -> ByteBuffer? {
         let first = try self.byte()
         switch first {
@@ -98,7 +98,7 @@ struct RDBInput {
 
     mutating func skipString() throws { _ = try self.string(bytesMax: 0) }
 
-    /// Passes over what a module has saved: items that each say their type.
+    /// Skips the data that a module has saved, which is a sequence of items with type tags.
     mutating func skipModuleData() throws {
         while true {
             switch try self.number() {

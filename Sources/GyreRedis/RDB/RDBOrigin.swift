@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// What an RDB file reveals about the server that wrote it. Pure value.
+/// What an RDB file reveals about the server that wrote it.
 package struct RDBOrigin: Sendable {
     /// The database that a replication stream is in when it continues from this snapshot.
     package private(set) var streamDatabase: Int?
@@ -13,13 +13,12 @@ package struct RDBOrigin: Sendable {
     private var marksShards = false
     private var hasSeveralDatabases = false
 
-    /// That of a file of which nothing has been read.
     package init() {}
 
     /// Reads the properties at the start of a file, from its first few KiB.
     package init(head: ByteBuffer) {
         var rest = head
-        // A head is cut off by definition, and the properties before the cut are valid.
+        // Ignore errors. The head is truncated by definition, and the properties before the cut are valid.
         var reader = try? RDBFileReader { rest.readSlice(length: rest.readableBytes) ?? ByteBuffer() }
         _ = try? reader?.next()
         self = reader?.origin ?? RDBOrigin()

@@ -3,14 +3,15 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// RDB keeps the entries of a stream in listpacks. Each has a first ID, from which the others count, and field names that its entries may share.
+/// The flags of a stream entry. RDB stores the entries in listpacks. Each listpack has a base ID, to which the IDs of
+/// its entries are relative, and field names that its entries may share.
 private enum EntryFlag {
     static let deleted: Int64 = 1
     static let sharesNames: Int64 = 2
 }
 
 extension RDBDecoder {
-    /// Each later type has all that the earlier ones have.
+    /// Decodes a stream. Each newer stream type has all the fields of the older ones.
     mutating func stream(_ type: RDBType) throws -> Collection {
         var (members, stream) = (Collection(.stream), StreamValue())
         for _ in 0..<(try self.input.number()) {
@@ -42,7 +43,7 @@ extension RDBDecoder {
         EntryID(milliseconds: try self.input.number(), sequence: try self.input.number())
     }
 
-    /// Whether there is room for a member that repeats names of so many bytes.
+    /// Charges one member that repeats `bytes` of names, and returns whether there is still room.
     private mutating func keeps(_ bytes: Int) -> Bool {
         self.room = max(-1, self.room - 16 - bytes)
         return self.room >= 0
@@ -113,14 +114,14 @@ extension RDBDecoder {
             }
             try readPending(of: name)
         }
-        // What `XNACK` has released has no consumer, and can be claimed from the one without a name.
+        // Entries released by `XNACK` have no consumer. They go to a consumer with an empty name, and can be claimed.
         if type.has(.streamWithReleases) { try readPending(of: ByteBuffer()) }
         guard unowned.isEmpty || self.room < 0 else { throw RDBError.damaged("a consumer group") }
         group.consumers = group.allConsumers
         return group
     }
 
-    /// What `XADD … IDMP` remembers, a command that Gyre does not have.
+    /// Skips the state of `XADD … IDMP`, which Gyre does not support.
     private mutating func skipProducers() throws {
         try self.input.skip(numbers: 2)
         for _ in 0..<(try self.input.number()) {
@@ -135,7 +136,7 @@ extension RDBDecoder {
 }
 
 extension RDBEncoder {
-    /// As Redis has it by default.
+    /// The default of Redis.
     private static let entriesPerListpack = 100
 
     mutating func stream(_ members: Collection, _ key: ByteBuffer?) {
@@ -186,7 +187,7 @@ extension RDBEncoder {
                 if !shares { packed.add(name) }
                 packed.add(value)
             }
-            // How many elements the entry had, for who reads backwards.
+            // The number of elements in the entry, which allows reading backward.
             let elements: Int = shares ? pairs.count + 3 : 2 * pairs.count + 4
             packed.add(elements)
         }
@@ -219,7 +220,7 @@ extension RDBType {
 }
 
 extension StreamValue {
-    /// Whether its counters say more than its entries do.
+    /// Whether the stream's counters cannot be derived from its entries.
     fileprivate var needsCounters: Bool {
         self.maxDeletedID != .zero || self.entriesAdded != self.entries.count
             || self.groups.contains { $0.entriesRead != nil }
@@ -233,7 +234,8 @@ extension StreamValue.Entry {
 }
 
 extension StreamValue.Group {
-    /// With those that only a pending entry names, as after a delivery beside the removal of its consumer. Redis would refuse such an entry.
+    /// The consumers, including any that only a pending entry names. That happens if a delivery is concurrent with the
+    /// removal of its consumer. Redis would refuse a pending entry without a consumer.
     fileprivate var allConsumers: [StreamValue.Consumer] {
         var names = Set(self.consumers.map(\.name))
         return self.consumers

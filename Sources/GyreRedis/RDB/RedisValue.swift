@@ -3,12 +3,12 @@ package import GyreCausality
 package import GyreData
 package import NIOCore
 
-/// All that a key holds. Pure value.
+/// The complete value of a key.
 package enum RedisValue: Sendable {
     case string(ByteBuffer)
     indirect case collection(Collection)
 
-    /// That of a key; nil where it does not exist.
+    /// Reads the value of a key. Returns nil if the key does not exist.
     package init?(_ key: inout KeyState) throws(KeyError) {
         if let kind = key.kind, key.exists {
             self = .collection(try key.collection(kind))
@@ -19,7 +19,7 @@ package enum RedisValue: Sendable {
         }
     }
 
-    /// About how many bytes it is stored in.
+    /// The approximate stored size.
     package var bytes: Int {
         switch self {
         case .string(let bytes): bytes.readableBytes
@@ -27,7 +27,7 @@ package enum RedisValue: Sendable {
         }
     }
 
-    /// When its fields expire, for those of a hash that do.
+    /// Returns the expiries of the hash fields that expire after `now`.
     package func fieldExpiries(after now: UInt64) -> [UInt64] {
         guard case .collection(let hash) = self, hash.kind == .hash, hash.count(at: .max) < hash.count(at: 0) else {
             return []
@@ -44,7 +44,7 @@ package enum Unsupported: Error, Equatable, Sendable, CustomStringConvertible {
     case key
     case database
 
-    /// The reason, for a person.
+    /// A human-readable reason.
     package var description: String {
         switch self {
         case .tooLarge:

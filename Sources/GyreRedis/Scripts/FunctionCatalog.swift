@@ -3,11 +3,13 @@ import GyreCausality
 package import GyreData
 package import NIOCore
 
-/// All function libraries of a cluster: one hash, so that a change is atomic and changes of different libraries merge. Pure value.
+/// All function libraries of a cluster. They are stored in one hash, so that a change is atomic and changes to
+/// different libraries merge.
 ///
-/// A library is the field of its name. The field `:NAME` has the name of the library with that function.
+/// Each library is stored in the field with its name. For each function, the field `:NAME` holds the name of its
+/// library.
 package struct FunctionCatalog: Sendable {
-    /// A bucket that no `SELECT` leads to.
+    /// The catalog's bucket, which clients cannot `SELECT`.
     static let bucket = ByteBuffer(string: "redis:functions")
     /// The key of the hash.
     package static let name: ObjectName = {
@@ -20,7 +22,7 @@ package struct FunctionCatalog: Sendable {
 
     private let fields: Collection
 
-    /// Reads that key.
+    /// Reads the catalog from its key.
     package init(_ key: inout KeyState) throws(KeyError) { self.fields = try key.collection(.hash, byName: true) }
 
     /// The texts of all libraries.
@@ -38,7 +40,8 @@ package struct FunctionCatalog: Sendable {
         return try self.fields.value(of: name, at: 0).map { try FunctionLibrary(name: name, encoded: $0) }
     }
 
-    /// A function, whose name may be in any case. After a partition a field may point to a library that has lost the function.
+    /// Looks up a function by its case-insensitive name. After a network partition, a field may point to a library that
+    /// no longer has the function.
     func function(_ name: ByteBuffer) throws -> (library: FunctionLibrary, function: FunctionLibrary.Function)? {
         guard name.readableBytes <= FunctionLibrary.nameBytesMax,
             let library = try self.fields.value(of: Self.field(of: name), at: 0).flatMap(self.library)
@@ -52,7 +55,7 @@ package struct FunctionCatalog: Sendable {
         ByteBuffer(bytes: [Self.mark] + function.lowercased.readableBytesView)
     }
 
-    /// Adds libraries in place of those of the same names, all or none.
+    /// Adds libraries, replacing those with the same names. Either all are added or none.
     static func add(_ libraries: [FunctionLibrary], to key: inout KeyState) throws {
         let names = Set(libraries.map(\.name))
         for function in libraries.flatMap(\.functions) {

@@ -1,9 +1,9 @@
 import NIOCore
 
-/// A library of `FUNCTION LOAD`, with the functions that its text has registered. Pure value.
+/// A library of `FUNCTION LOAD`, with the functions that its text has registered.
 struct FunctionLibrary: Sendable {
     struct Function: Sendable {
-        /// One for each bit of `flags`, as in functions.c.
+        /// The name of each bit of `flags`, as in functions.c.
         static let flagNames: [StaticString] = [
             "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys",
         ]
@@ -28,10 +28,10 @@ struct FunctionLibrary: Sendable {
     /// The whole text, with its `#!` line.
     let code: ByteBuffer
     private(set) var functions: [Function] = []
-    /// The same as a script process has said it.
+    /// `functions`, in the encoding in which the script process returned them.
     private var entries = ByteBuffer()
 
-    /// Reads the first line. The library has no functions yet.
+    /// Parses the `#!` line. The library has no functions until `register` is called.
     init(_ code: ByteBuffer, hash: (ByteBuffer) -> String) throws(ReplyError) {
         guard code.readableBytes <= Self.bytesMax else { throw Self.tooLarge }
         guard code.readableBytesView.starts(with: "#!".utf8) else { throw ReplyError("ERR Missing library metadata") }
@@ -66,7 +66,7 @@ struct FunctionLibrary: Sendable {
         else { throw ReplyError(prefix + Self.badName) }
     }
 
-    /// Takes the functions that a script process has found.
+    /// Adds the functions that a script process has found.
     mutating func register(_ entries: ByteBuffer) throws(ReplyError) {
         guard entries.readableBytes <= Self.bytesMax, self.read(entries) else { throw Self.tooLarge }
         let prefix = "ERR Error registering functions: "
@@ -90,7 +90,7 @@ struct FunctionLibrary: Sendable {
         return true
     }
 
-    /// As it is stored (docs/internals/storage-format.md).
+    /// The stored encoding (docs/internals/storage-format.md).
     var encoded: ByteBuffer {
         var bytes = ByteBuffer(integer: Self.format)
         for part in [ByteBuffer(string: self.hash), self.entries] {
@@ -114,7 +114,7 @@ struct FunctionLibrary: Sendable {
 }
 
 extension ByteBuffer {
-    /// With the letters of ASCII in lower case.
+    /// A copy with the ASCII letters in lower case.
     var lowercased: ByteBuffer {
         ByteBuffer(bytes: self.readableBytesView.map { $0 &- UInt8(ascii: "A") < 26 ? $0 + 32 : $0 })
     }

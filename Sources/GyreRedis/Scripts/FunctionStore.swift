@@ -3,15 +3,16 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// A node's way to the `FunctionCatalog`. Each use reads it from its owners, so no node runs a function that was replaced.
+/// Reads and changes the `FunctionCatalog`. Each use reads the catalog from its owners, so that no node runs a function
+/// that was replaced.
 final class FunctionStore {
     private unowned let service: RedisService
-    /// Who has come since the read under way began; they share the next one. Nil while none is under way.
+    /// The readers that arrived during the current read, and will share the next one. Nil while no read is in flight.
     private var waiting: [(Result<KeyState, Failure>) -> Void]?
 
     init(_ service: RedisService) { self.service = service }
 
-    /// Hands `then` what `look` finds in the catalog.
+    /// Reads the catalog, applies `look` to it, and passes the result to `then`.
     func read<Found>(
         _ look: @escaping (FunctionCatalog) throws -> Found, then: @escaping (Result<Found, any Error>) -> Void
     ) {
@@ -35,7 +36,7 @@ final class FunctionStore {
         }
     }
 
-    /// Changes the catalog under its lock, if the user still may.
+    /// Changes the catalog under its lock, if the user still has permission.
     func change(
         for call: Call, _ done: @escaping (Reply) -> Void, _ body: @escaping @Sendable (inout KeyState) throws -> Reply
     ) {
@@ -45,7 +46,8 @@ final class FunctionStore {
         CommandWork.run(row, call.arguments, [FunctionCatalog.name], self.service) { done($0.reply) }
     }
 
-    /// Has script processes find the functions of libraries; `fail` gets an error, or else `then` the libraries.
+    /// Runs each library in a script process to find its functions. Calls `then` with the libraries, or `fail` with an
+    /// error.
     func register(
         _ libraries: [FunctionLibrary], for user: UserName?, fail: @escaping (Reply) -> Void,
         then: @escaping ([FunctionLibrary]) -> Void

@@ -2,9 +2,9 @@ import GyreBase
 import GyreMessages
 package import NIOCore
 
-/// What one `EVAL` or `FCALL` is about. Pure value.
+/// One `EVAL` or `FCALL` invocation.
 package struct Script: Sendable {
-    /// What the first argument of a command is.
+    /// The meaning of the command's first argument.
     enum Kind { case body, hash, function }
 
     enum Text: Sendable {
@@ -13,17 +13,17 @@ package struct Script: Sendable {
         case function(ByteBuffer)
     }
 
-    /// Outlasts a run, since a transaction that is abandoned may begin again.
+    /// The state that outlives one run, because an abandoned transaction may start again.
     ///
     /// `@unchecked Sendable`: only the node's thread changes it, and never while a `ScriptSequence` has the script.
     final class Fate: @unchecked Sendable {
         var isKilled = false
-        /// The keys that the commands of its last run were about, and whether one of them writes.
+        /// The keys that the last run accessed, each with whether a write command accessed it.
         var used: [ObjectName: Bool] = [:]
-        /// Whether its client tracks keys. Only then is `keyUse` filled.
+        /// Whether the client tracks keys. Only then is `keyUse` filled.
         var isTracked = false
         var keyUse = KeyUse()
-        /// The commands of its last run.
+        /// The commands that the last run called.
         var calls = ScriptCalls()
     }
 
@@ -36,9 +36,9 @@ package struct Script: Sendable {
     package let keys: [ByteBuffer]
     /// `ARGV`.
     package let arguments: [ByteBuffer]
-    /// What its client speaks.
+    /// The protocol version of the client.
     package let version: ProtocolVersion
-    /// Where its keys are.
+    /// The bucket of the client's database.
     let bucket: ByteBuffer
     let isReadOnly: Bool
 
@@ -63,25 +63,27 @@ package struct Script: Sendable {
         (self.version, self.bucket, self.isReadOnly) = (state.version, state.bucket, isReadOnly)
     }
 
-    /// The keys that are locked for it. Libraries pass prefixes in `KEYS`, the empty one too: what names nothing is refused when a command uses it.
+    /// The keys that are locked for the script. Libraries also pass prefixes in `KEYS`, including the empty string, so
+    /// an invalid name is skipped here and refused only if a command uses it.
     var names: [ObjectName] { self.keys.compactMap { try? Database.name(self.bucket, $0) } }
 }
 
-/// The text of a script, with its `#!lua` line read. Pure value.
+/// The text of a script, with its `#!lua` line parsed.
 package struct ScriptSource: Sendable {
-    /// Flags that ask for what Gyre does anyway, or speak of Redis Cluster.
+    /// Flags that are ignored, because they describe what Gyre always does or concern only Redis Cluster.
     private static let idleFlags: [Substring] = ["allow-stale", "no-cluster", "allow-cross-slot-keys"]
     private static let lineBytesMax = 1_024
 
     /// The SHA-1 of the whole text, in hexadecimal.
     package let hash: String
-    /// What is compiled. It keeps the end of the `#!` line, so that errors have the right line numbers.
+    /// The code to compile. It keeps the line break of the `#!` line, so that errors have the right line numbers.
     package private(set) var code: ByteBuffer
-    /// Whether its `#!` line lets it write; nil without such a line.
+    /// Whether the `#!` line allows writes, or nil if there is no such line.
     private(set) var writes: Bool?
-    /// Whether it has the flag `allow-oom`, with which all its commands run on a full disk.
+    /// Whether the script has the flag `allow-oom`, which lets all its commands run on a full disk.
     private(set) var allowsOOM = false
-    /// Of a library, the function that is called; empty while it is only loaded. Nil for a script.
+    /// For a library, the name of the function to call, which is empty if the library is only being loaded. Nil for a
+    /// script.
     package private(set) var function: ByteBuffer?
 
     static func firstLine(of body: ByteBuffer) -> (words: [Substring], end: Int)? {

@@ -11,26 +11,27 @@ import NIOCore
 ///
 /// `@unchecked Sendable`: it is handed to one thread, and back when that thread is done with it.
 package final class ScriptSequence: @unchecked Sendable {
-    /// How one script has ended.
+    /// The result of one script.
     struct Outcome {
-        /// Its reply, or the reason why its transaction must be abandoned.
+        /// The reply, or the reason why the transaction must be abandoned.
         var result: Result<Reply, ReplyError>
-        /// The size of its reply and of the messages that it has published.
+        /// The size of the reply and of the messages that the script has published.
         var bytes: Int
     }
 
-    /// The most scripts in one sequence.
+    /// The maximum number of scripts in one sequence.
     static let scriptsMax = 256
     /// No script starts after this time. It is below the time after which `SCRIPT KILL` applies, so a script that can
     /// be killed is always the last of its sequence.
     private static let timeMax = TimeSpan.milliseconds(50)
-    /// No script starts once replies, messages, monitor lines and the growth of keys take this much, because only the
-    /// event loop reserves memory for them beyond the end of a script.
+    /// No script starts once replies, messages, monitor lines and the growth of keys use this much memory. Only the
+    /// event loop can reserve memory for them after their script has ended.
     private static let bytesMax = 256 << 10
-    /// The most keys that its scripts assume absent. The execution counts them only when the sequence has ended.
+    /// The maximum number of keys that the scripts may assume to be absent. The execution counts them only when the
+    /// sequence has ended.
     private static let absentKeysMax = 1_024
 
-    /// Who runs the scripts.
+    /// The user that runs the scripts.
     package let user: UserName?
     private let rights: (any Rights)?
     private let isMonitored: Bool
@@ -46,7 +47,7 @@ package final class ScriptSequence: @unchecked Sendable {
     private var ended: [(session: ScriptSession?, outcome: Outcome)] = []
     /// How many messages the transaction had when the current script started.
     private var earlierMessageCount = 0
-    /// How much the keys of the transaction had grown in memory by then.
+    /// How much the transaction's keys had grown in memory when the current script started.
     private var earlierFootprint = 0
     private var bytes = 0
     private var mayContinue = true
@@ -64,8 +65,8 @@ package final class ScriptSequence: @unchecked Sendable {
         self.mayAssumeAbsentKeys = mayAssumeAbsentKeys
     }
 
-    /// Has the host run scripts on the transaction of a paused execution. `then` gets the outcomes of those that have
-    /// run, which always include the first. Only the last outcome can be a failure.
+    /// Asks the host to run scripts on the transaction of a paused execution. `then` receives the outcomes of those
+    /// that have run, which always include the first. Only the last outcome can be a failure.
     static func run(
         _ scripts: ArraySlice<Script>, _ sources: ArraySlice<ScriptStore.Found>, for user: User,
         in execution: Execution, _ service: RedisService, then: @escaping ([Outcome]) -> Void

@@ -3,7 +3,8 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// `KEYS`, `SCAN` and `DBSIZE` in a script. They show what its transaction has made and deleted, and lock nothing.
+/// `KEYS`, `SCAN` and `DBSIZE` in a script. They reflect the keys that the transaction has created and deleted, and
+/// take no locks.
 extension ScriptSession {
     func list(_ command: Command, _ arguments: Arguments, in world: some ScriptWorld) throws -> Reply {
         if command.name == "scan" { return try self.scan(Listing(scan: arguments, in: self.bucket), in: world) }
@@ -13,7 +14,7 @@ extension ScriptSession {
         while true {
             let page = try self.page(of: listing, in: world)
             count += page.names.count
-            // A slice would keep its page.
+            // Copy the keys, because a slice would keep its whole page alive.
             for key in isCount ? [] : page.names {
                 bytes += key.readableBytes + Reservation.itemBytes
                 found.append(ByteBuffer(bytes: key.readableBytesView))

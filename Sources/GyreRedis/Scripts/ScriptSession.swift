@@ -4,54 +4,53 @@ package import GyreData
 package import GyreMessages
 package import NIOCore
 
-/// The node, as a script that runs on another thread sees it. Each call waits for its result.
+/// The interface to the node for a script that runs on another thread. Each call blocks until it has its result.
 package protocol ScriptWorld {
-    /// What the cluster's clocks show.
     var clusterTime: WallTime { get }
     /// Whether the node owns a key, and its own store has no record of it, not even a tombstone.
     func lacksRecord(of name: ObjectName) -> Bool
-    /// Fetches keys that were not named.
+    /// Reads keys that the script did not declare.
     func read(_ names: [ObjectName]) -> Result<[KeyState], Failure>
     /// Fetches a page of names.
     func list(_ request: ListRequest) -> ClientResponse
     /// How many clients get a message on this channel.
     func subscribers(of channel: ByteBuffer) -> Int
-    /// Takes room in the node's memory until the script has ended; false when there is none.
+    /// Reserves node memory until the script has ended. Returns false if there is no room.
     func reserve(_ bytes: Int) -> Bool
 }
 
-/// A script that runs, as the interpreter sees it. Its commands change a transaction that is committed once it has ended, so a script that is
-/// stopped has changed nothing.
+/// The interpreter's interface to one running script. Its commands change a transaction that is committed only after
+/// the script has ended, so a script that is stopped has changed nothing.
 ///
-/// `@unchecked Sendable`: handed to one thread, and back when that is done with it.
+/// `@unchecked Sendable`: it is handed to one thread, and back when that thread is done with it.
 package final class ScriptSession: @unchecked Sendable {
-    /// The longest reply that a script gets, and the most that it publishes.
+    /// The limit on each reply that a script receives, and on the total size of the messages that it publishes.
     private static let bytesMax = 64 << 20
     private static let unknown = "ERR Unknown Redis command called from script"
     private static let notAllowed = "ERR This Redis command is not allowed from script"
 
-    /// What is run.
     package let script: Script
-    /// Its text.
     package let source: ScriptSource
-    /// Who runs it.
+    /// The user that runs the script.
     package let user: UserName?
-    /// What its commands have made of the keys so far.
+    /// The transaction, with the changes that the script's commands have made so far.
     package var transaction = Transaction(at: WallTime(milliseconds: 0))
     let rights: (any Rights)?
-    /// The database that it has selected.
+    /// The bucket of the database that the script has selected.
     private(set) var bucket: ByteBuffer
-    /// The undeclared keys that it has assumed absent, and how many there may be.
+    /// The undeclared keys that the script has assumed to be absent. `absentKeysMax` limits their number.
     private(set) var absentKeys: [KeyState] = []
     private let absentKeysMax: Int
     private var publishedBytes = 0
     private var hasRunWrite = false
-    /// What the transaction had grown by in memory before the script.
+    /// How much the transaction had grown in memory before the script started.
     private let grownBefore: Int
     private(set) var reservedBytes = Reservation.freeBytes
-    /// The error of a limit that Redis does not have, or of the store. No script expects it, so none goes on after it.
+    /// Set after a store failure or an error from a limit that Redis does not have. Scripts do not expect these errors,
+    /// so the script is stopped.
     private var stop: String?
-    /// The calls that the logs have not seen with `EVAL`: one that was refused, and the first of each command in another database.
+    /// The calls that must be logged in addition to `EVAL`: a refused call, and the first call of each command in
+    /// another database.
     private var noted: [(command: Command, arguments: Arguments, bucket: ByteBuffer)] = []
     /// Nil while the node has no monitor.
     private var monitored: MonitoredCalls?
@@ -76,7 +75,7 @@ package final class ScriptSession: @unchecked Sendable {
         swap(&self.transaction, &transaction)
     }
 
-    /// The size of the lines that it keeps for monitors.
+    /// The size of the lines that are buffered for monitors.
     var monitoredBytes: Int { self.monitored?.bytes ?? 0 }
 
     /// Whether `conclude` will return this result unchanged, whatever the rights and the transaction are by then. Only
@@ -98,12 +97,12 @@ package final class ScriptSession: @unchecked Sendable {
         if case .failure(let error) = result { self.script.fate.isKilled = error.text == Script.killed }
         let calls = self.noted.map { Call(command: $0, arguments: $1, database: $2, user: user) }
         for call in calls { user.note(call.command, call.arguments, in: call.database) }
-        // The batch asks once more for `EVAL` itself, which is about one database.
+        // Recheck these calls here, because the batch rechecks only `EVAL` itself, which covers one database.
         if case .error(let text) = calls.refusal { self.stop = self.stop ?? text }
         return self.judge(result, hasWrites: execution.transaction.hasWrites)
     }
 
-    /// Runs a command of the script; nil where the script has to stop.
+    /// Runs a command that the script has called. Returns nil if the script must stop.
     package func call(_ arguments: Arguments, in world: some ScriptWorld) -> Reply? {
         guard self.stop == nil else { return nil }
         let command = arguments.keyword(0).flatMap(CommandTable.find)
@@ -118,7 +117,7 @@ package final class ScriptSession: @unchecked Sendable {
         return nil
     }
 
-    /// `redis.acl_check_cmd`: whether its user may run a command.
+    /// Implements `redis.acl_check_cmd`, which reports whether the user may run a command.
     package func check(_ arguments: Arguments) -> Reply {
         guard let command = arguments.keyword(0).flatMap(CommandTable.find), command.accepts(arguments.count) else {
             return .error("ERR Invalid command passed to redis.acl_check_cmd()")
@@ -126,12 +125,13 @@ package final class ScriptSession: @unchecked Sendable {
         return .flag(self.rights?.refusal(of: command, arguments, in: self.bucket) == nil)
     }
 
-    /// What the script comes to, whose interpreter has ended like this.
+    /// Returns the final outcome of the script, given the interpreter's result.
     private func judge(_ result: Result<Reply, ReplyError>, hasWrites: @autoclosure () -> Bool) -> Result<
         Reply, ReplyError
     > {
         var reason = self.stop
-        // Redis may well have that command. A script can probe for one with `pcall`, and then it goes on.
+        // Redis may support a command that Gyre refused, so an uncaught error of that kind discards the writes. A
+        // script that probes for the command with `pcall` continues normally.
         if reason == nil, case .success(.raw(let reply)) = result, reply.readableBytesView.first == UInt8(ascii: "-"),
             hasWrites()
         {
@@ -175,7 +175,7 @@ package final class ScriptSession: @unchecked Sendable {
         return true
     }
 
-    /// Makes these keys a part of the transaction.
+    /// Reads keys into the transaction, unless it already has them.
     func read(_ names: [ObjectName], in world: some ScriptWorld) throws {
         guard !names.allSatisfy({ self.transaction.contains($0) }) else { return }
         let missing = self.missing(names)
@@ -214,7 +214,7 @@ package final class ScriptSession: @unchecked Sendable {
         case (.publish, _):
             try self.permit(command, arguments)
             return try self.publish(arguments[2], on: Channel.target(of: arguments), in: world)
-        // No node has the writes of a script before it ends.
+        // The writes of a script are not on any node until it has ended.
         case (_, "wait"), (_, "waitaof"):
             try self.permit(command, arguments)
             return command.name == "wait" ? .integer(0) : .array([.integer(0), .integer(0)])
@@ -241,7 +241,7 @@ package final class ScriptSession: @unchecked Sendable {
         self.monitored?.note(command, arguments, in: self.bucket)
     }
 
-    /// The reply, unless it is too long or its command has made the node keep too much.
+    /// Returns the reply, or fails if the reply is too long or the command has used too much memory.
     private func bounded(_ reply: Reply, in world: some ScriptWorld) throws -> Reply {
         guard !self.transaction.isTooLarge else { return Reply(ExecutionError.tooLarge) }
         let replyBytes = reply.bytesExpected

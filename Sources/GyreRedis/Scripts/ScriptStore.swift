@@ -4,15 +4,16 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The scripts that clients have sent, under their hashes: in a bucket of the cluster, so that every node knows them, and here those that are in
-/// use.
+/// The scripts that clients have sent, indexed by their hashes. They are stored in a bucket so that every node knows
+/// them, and those in use are cached here.
 final class ScriptStore {
     static let bucket = ScriptKeys.bucket
-    /// The most that is kept here; more begins anew.
+    /// The size limit of the cache, which is cleared when the limit is exceeded.
     private static let bytesMax = 16 << 20
-    /// After so long a script is looked for in the bucket again: this node may have missed a `SCRIPT FLUSH`.
+    /// After this long, a cached script is looked up in the bucket again, because this node may have missed a `SCRIPT
+    /// FLUSH`.
     private static let trustSpan = TimeSpan.seconds(1)
-    /// A script that only `EVAL` has sent is stored with this TTL, in milliseconds. A use in its second half renews it.
+    /// The TTL in milliseconds of a script that was only sent with `EVAL`. A use during the second half renews it.
     private static let lifetime: UInt64 = 30 * 86_400_000
     private static let noScript = ReplyError("NOSCRIPT No matching script. Please use EVAL.")
     private static let noFunction = ReplyError("ERR Function not found")
@@ -22,27 +23,27 @@ final class ScriptStore {
 
     private struct Known {
         let body: ByteBuffer
-        /// When it was last seen in the bucket; nil while it is known here alone.
+        /// When the script was last seen in the bucket, or nil if only this node knows it.
         var storedAt: Instant?
-        /// Whether it had no TTL there.
+        /// Whether the stored script has no TTL, as after `SCRIPT LOAD`.
         var isLoaded = false
-        /// Until then a client that runs it causes no request to the bucket.
+        /// Until this time, running the script causes no request to the bucket.
         var restsUntil = Instant.start
     }
 
     private unowned let service: RedisService
     private var known: [String: Known] = [:]
-    /// The other way round, for clients that send the text each time.
+    /// The hash of each cached script, for clients that send the text each time.
     private var hashes: [ByteBuffer: String] = [:]
-    /// By hash, who waits for the write of an `EVAL` that is under way.
+    /// The callers that wait for the script of an `EVAL` to be stored, by hash.
     private var adding: [String: [() -> Void]] = [:]
     private var bytes = 0
-    /// Counts flushes. What the bucket said before one is not kept.
+    /// The number of flushes. The result of a request that began before a flush is not cached.
     private var generation = 0
 
     init(_ service: RedisService) { self.service = service }
 
-    /// Knows a script from now on, as an `EVALSHA` behind it takes for granted.
+    /// Caches a script immediately, because a later `EVALSHA` in the pipeline relies on it.
     func remember(_ text: Script.Text) {
         if case .body(let body) = text { _ = self.remember(body) }
     }
@@ -68,19 +69,20 @@ final class ScriptStore {
         self.known[hash]?.storedAt.map { self.service.host.instant.since($0) < Self.trustSpan } ?? false
     }
 
-    /// Forgets what is known here.
+    /// Clears this node's cache.
     func forget() {
         (self.known, self.hashes, self.bytes) = ([:], [:], 0)
         self.generation += 1
     }
 
-    /// The same on all nodes that can be reached.
+    /// Clears the caches of all reachable nodes.
     func forgetEverywhere() {
         self.forget()
         self.service.send(ByteBuffer(), on: .scripts)
     }
 
-    /// What to run, or the reply in its place. A new text is stored first, so that all nodes know it when its answer comes.
+    /// Finds the source to run, or the error to reply with. A new script is stored first, so that all nodes know it by
+    /// the time of its reply.
     func source(of text: Script.Text, then: @escaping (Result<Found, any Error>) -> Void) {
         func hand(_ body: ByteBuffer?, _ hash: String) {
             guard let body else { return then(.success(.failure(Self.noScript))) }
@@ -93,7 +95,7 @@ final class ScriptStore {
             if self.known[hash]?.storedAt != nil {
                 self.check(hash)
             } else if self.known[hash].map({ self.service.host.instant >= $0.restsUntil }) ?? true {
-                // The script runs even where its bucket cannot be written.
+                // The script runs even if its bucket cannot be written.
                 return self.add(body, hash) { hand(body, hash) }
             }
             hand(body, hash)
@@ -110,7 +112,7 @@ final class ScriptStore {
         }
     }
 
-    /// Looks now and then whether a script that is in use is still in the bucket; nobody waits for that.
+    /// Periodically checks in the background whether a script in use is still in the bucket.
     private func check(_ hash: String) {
         let now = self.service.host.instant
         guard let known = self.known[hash], now >= known.restsUntil else { return }
@@ -118,7 +120,8 @@ final class ScriptStore {
         self.find(hash) { _ in }
     }
 
-    /// Stores the script of an `EVAL` for a time, unless it is there: `SCRIPT LOAD` may have stored it for good.
+    /// Stores the script of an `EVAL` with a TTL. An existing copy is kept, because `SCRIPT LOAD` may have stored it
+    /// permanently.
     private func add(_ body: ByteBuffer, _ hash: String, then: @escaping () -> Void) {
         guard let name = Self.name(hash) else { return then() }
         self.adding[hash, default: []].append(then)
@@ -140,7 +143,7 @@ final class ScriptStore {
         CommandWork.run(command, arguments, [name], self.service) { then(!$0.reply.isError) }
     }
 
-    /// `SCRIPT LOAD`: stores a script that compiles for good.
+    /// Implements `SCRIPT LOAD`, which stores a script permanently if it compiles.
     func load(_ body: ByteBuffer, for user: UserName?, _ done: @escaping (Reply) -> Void) {
         guard self.service.host.runsScripts else { return done(Reply(Self.turnedOff)) }
         let hash = self.hashes[body] ?? self.service.host.hash(ofScript: body)
@@ -153,7 +156,7 @@ final class ScriptStore {
             if let error { return done(error) }
             let generation = self.generation
             var put = PutRequest(id: self.service.executor.nextID(), name: name, seen: .overwrite, value: body)
-            // Workers load their scripts before they can drain a queue.
+            // Allow this on a full disk, because workers load their scripts before they can drain a queue.
             put.diskNeed = .update
             self.service.ask(.put(put)) { response in
                 if case .failed(let failure) = response { return done(Reply(failure)) }
@@ -163,7 +166,7 @@ final class ScriptStore {
         }
     }
 
-    /// Looks a script up; nil for one that nobody has sent.
+    /// Looks up a script by its hash. The result is nil for an unknown script.
     func find(_ hash: String, then: @escaping (Result<ByteBuffer?, Failure>) -> Void) {
         let hash = hash.lowercased()
         let storedAt = self.known[hash]?.storedAt
@@ -172,7 +175,7 @@ final class ScriptStore {
         let generation = self.generation
         self.service.executor.read(name, headOnly: false) { result in
             if case .failure(let failure) = result { return then(.failure(failure)) }
-            // Whoever may write to the bucket could put another script there.
+            // Verify the hash, because any user with write access to the bucket could store a different script.
             if case .success(let key) = result, let body = try? key.string(),
                 self.service.host.hash(ofScript: body) == hash
             {
@@ -190,7 +193,7 @@ final class ScriptStore {
         }
     }
 
-    /// Looks several scripts up side by side.
+    /// Looks up several scripts concurrently.
     func findAll<Name, Body, Reason>(
         _ names: [Name], find: @escaping (Name, @escaping (Result<Body, Reason>) -> Void) -> Void,
         then: @escaping (Result<[Body], Reason>) -> Void

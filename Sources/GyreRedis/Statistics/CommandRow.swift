@@ -1,6 +1,6 @@
 import NIOCore
 
-/// The position of a command or subcommand in the statistics. Pure value.
+/// The position of a command or subcommand in the statistics.
 package struct CommandRow: Equatable, Sendable {
     let index: Int
 

@@ -11,13 +11,13 @@ package final class CommandStatistics {
         var latencies = LatencyHistogram()
         /// The calls that returned an error.
         var failed: UInt64 = 0
-        /// How often it was refused without being run. These are not calls.
+        /// How often the command was refused without being run. Refusals do not count as calls.
         var rejected: UInt64 = 0
     }
 
-    /// The most error codes that are counted separately.
+    /// The maximum number of error codes that are counted separately.
     private static let errorCodesMax = 256
-    /// Scripts can return any code. Their lower limit leaves room for the node's own codes.
+    /// Scripts can return any code, so their codes have a lower limit, which leaves room for the node's own codes.
     private static let scriptErrorCodesMax = 128
     private static let errorCodeBytesMax = 32
 
@@ -42,7 +42,7 @@ package final class CommandStatistics {
         self.countError(reply)
     }
 
-    /// The same for the reply `-OVERLOADED`.
+    /// Counts a command that was refused with `-OVERLOADED`.
     func countOverload(_ row: CommandRow?) {
         if let row { self.rows[row.index].rejected &+= 1 }
         self.overloadedCount &+= 1
@@ -100,7 +100,7 @@ package final class CommandStatistics {
     }
 }
 
-/// The commands that one run of a script has called, until the node's thread can count them. Pure value.
+/// The commands that one run of a script has called, until the node's thread can count them.
 struct ScriptCalls: Sendable {
     struct Entry: Sendable {
         let row: CommandRow
@@ -109,7 +109,7 @@ struct ScriptCalls: Sendable {
         var rejected: UInt64 = 0
     }
 
-    /// One for each distinct command. Scripts use so few that a linear search is the fastest.
+    /// One entry for each distinct command. Scripts use so few that a linear search is the fastest.
     private(set) var entries: [Entry] = []
 
     mutating func note(_ command: Command, _ arguments: Arguments, _ reply: Reply) {
@@ -137,7 +137,6 @@ extension Reply {
 }
 
 extension Client {
-    /// The statistics of its node.
     package var statistics: CommandStatistics { self.service.statistics }
 
     /// Counts the command that is being dispatched, if it has ended without waiting and is not counted yet.

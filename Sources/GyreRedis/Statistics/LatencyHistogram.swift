@@ -1,22 +1,21 @@
 package import GyreBase
 
-/// Counts latencies in buckets that are at most 6.25 % wide, without allocating; 1 µs to 68 s.
+/// A histogram of latencies from 1 µs to 68 s, with buckets that are at most 6.25 % wide. Recording does not allocate.
 ///
-/// Sixteen linear buckets per power of two of microseconds, as HdrHistogram with one significant digit and a half.
-/// Pure value.
+/// As in HdrHistogram, each power of two of microseconds has linear buckets. There are sixteen, which gives about one
+/// and a half significant digits.
 package struct LatencyHistogram: Sendable {
     private static let stepsBits = 4
     private static let powers = 23
     private var counts: [UInt64]
-    /// How many were recorded.
+    /// The number of recorded latencies.
     package private(set) var count: UInt64 = 0
-    /// The sum of all, in microseconds, wrapping.
+    /// The sum of all latencies in microseconds. It wraps on overflow.
     private(set) var sumMicroseconds: UInt64 = 0
 
-    /// Empty.
     package init() { self.counts = [UInt64](repeating: 0, count: (Self.powers + 1) << Self.stepsBits) }
 
-    /// Counts a latency so many times.
+    /// Records a latency the given number of times.
     package mutating func record(_ span: TimeSpan, times: UInt64 = 1) {
         let microseconds = UInt64(clamping: span.nanoseconds / 1_000)
         self.counts[Self.bucket(of: microseconds)] &+= times
@@ -24,7 +23,8 @@ package struct LatencyHistogram: Sendable {
         self.sumMicroseconds &+= UInt64(clamping: span.nanoseconds) &* times / 1_000
     }
 
-    /// The upper bound, in microseconds, of the bucket that holds the quantile `perMille` of 1,000; 0 when empty.
+    /// Returns the upper bound in microseconds of the bucket that contains the quantile `perMille` / 1,000, or 0 if the
+    /// histogram is empty.
     package func quantileMicroseconds(perMille: UInt64) -> UInt64 {
         guard self.count > 0 else { return 0 }
         let rank = max(1, (self.count * perMille + 999) / 1_000)
@@ -36,14 +36,13 @@ package struct LatencyHistogram: Sendable {
         return Self.upperBound(of: self.counts.count - 1)
     }
 
-    /// Forgets everything.
     package mutating func reset() {
         for index in self.counts.indices { self.counts[index] = 0 }
         self.count = 0
         self.sumMicroseconds = 0
     }
 
-    /// Adds what another one counted.
+    /// Adds the counts of another histogram.
     package mutating func merge(_ other: LatencyHistogram) {
         guard other.count > 0 else { return }
         for index in self.counts.indices { self.counts[index] &+= other.counts[index] }
@@ -51,10 +50,10 @@ package struct LatencyHistogram: Sendable {
         self.sumMicroseconds &+= other.sumMicroseconds
     }
 
-    /// The same in buckets of powers of two of a microsecond, for export.
+    /// The histogram with one bucket per power of two of microseconds, for export.
     package var powers: PowerHistogram {
         var powers = PowerHistogram()
-        // A bucket's latencies are cut to whole microseconds, so that they are below the next one.
+        // Latencies are truncated to whole microseconds, so those of a bucket are below its upper bound plus one.
         for (index, count) in self.counts.enumerated() where count > 0 {
             powers.add(count: count, exponent: PowerHistogram.bucket(of: Self.upperBound(of: index) + 1), sum: 0)
         }

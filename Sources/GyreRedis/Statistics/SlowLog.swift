@@ -15,7 +15,7 @@ package final class SlowLog {
         let time: WallTime
         let duration: TimeSpan
         let words: [ByteBuffer]
-        /// Whether it is a command, whose arguments and client are hidden from most users.
+        /// Whether the entry is a command, whose arguments and client are hidden from most users.
         let isPrivate: Bool
         var address = ""
         var clientName = ByteBuffer()
@@ -32,7 +32,7 @@ package final class SlowLog {
     }
     /// `slowlog-max-len`.
     package internal(set) var lengthMax = 128 { didSet { self.trim() } }
-    /// Whether commands are compared with the threshold. Every command checks it.
+    /// Whether commands are compared with the threshold. Every command reads this flag.
     private(set) var recordsCommands = false
     private var entries = CircularBuffer<Entry>()
     private var lastID = 0

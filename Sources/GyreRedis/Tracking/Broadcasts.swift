@@ -2,11 +2,11 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// The prefixes of the clients in `BCAST` mode, and the changes that they have not been told yet.
+/// The prefixes of the clients in `BCAST` mode, and the changes that have not been announced to them yet.
 ///
-/// Such a client may read a key again on any connection, so it is told only when every owner has the change.
+/// Such a client may read a key again on any connection, so a change is announced only when every owner has it.
 final class Broadcasts {
-    /// A stored record, or with nil an expiry.
+    /// A stored record, or an expiry if `digest` is nil.
     private struct Change: Hashable {
         let name: ObjectName
         let digest: UInt64?
@@ -17,11 +17,11 @@ final class Broadcasts {
         let at: Instant
     }
 
-    /// The most different prefixes on one node.
+    /// The maximum number of distinct prefixes on one node.
     static let prefixesMax = 4_096
     /// How long a change waits for the reports of the other owners, and an expiry for the clocks of other nodes.
     private static let delayMax = TimeSpan.milliseconds(100)
-    /// The most bytes of waiting changes. Beyond that, the oldest are announced at once.
+    /// The maximum size of the waiting changes. Beyond it, the oldest are announced at once.
     private static let waitingBytesMax = 8 << 20
 
     private unowned let service: RedisService

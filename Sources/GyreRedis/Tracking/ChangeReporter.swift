@@ -23,9 +23,9 @@ final class ChangeReporter {
     private static let lease = TimeSpan.seconds(10)
     /// Events are collected until the end of the turn, or until they have this size.
     private static let reportBytesMax = 32 << 10
-    /// The most keys with a scheduled expiry. Any other is reported at once.
+    /// The maximum number of keys with a scheduled expiry. Any further key is reported as expired at once.
     private static let expiriesMax = 65_536
-    /// The fields of a larger hash are scanned at most once in this time.
+    /// The fields of a hash above this size are scanned at most once every `scanPauseMilliseconds`.
     private static let largeHashBytes = 64 << 10
     private static let scanPauseMilliseconds: UInt64 = 1_000
     private static let idleScanMilliseconds: UInt64 = 3_600_000
@@ -133,8 +133,8 @@ final class ChangeReporter {
 
     // MARK: - Expiries that the node's index lacks
 
-    /// Nothing is written when a field expires, so each node reports that for the hashes that it has read or
-    /// written.
+    /// Schedules the next field expiry of a hash. Nothing is written when a field expires, so each node reports field
+    /// expiries for the hashes that it has read or written.
     private func onUse(_ key: KeyState) {
         let isLarge = key.bytes > Self.largeHashBytes
         if let scan = self.scans[key.name] {

@@ -5,16 +5,16 @@ import NIOCore
 
 /// The commands of client-side caching.
 extension Client {
-    /// Its letters among the flags of `CLIENT LIST`.
+    /// The tracking letters among the client's flags in `CLIENT LIST`.
     package var trackingFlags: String {
         guard let tracker = self.tracker else { return "" }
         return "t" + (tracker.isRedirectBroken ? "R" : "") + (tracker.options.mode == .broadcast ? "B" : "")
     }
 
-    /// The client that gets its invalidations: 0 for itself, and -1 if it does not track.
+    /// The ID of the client that receives the invalidations: 0 for this client, or -1 if tracking is off.
     package var trackingRedirect: Int64 { self.tracker.map { Int64(clamping: $0.options.redirect ?? 0) } ?? -1 }
 
-    /// What collects the keys of the command that is being begun; nil if that is not needed.
+    /// A new collector for the keys of the current command, or nil if tracking does not need them.
     var trackedCall: TrackedCall? {
         guard let tracker = self.tracker, tracker.tracksReads || tracker.options.skipsOwnWrites else { return nil }
         return TrackedCall(tracker, position: self.service.tracking.position, tracksReads: tracker.tracksReads)

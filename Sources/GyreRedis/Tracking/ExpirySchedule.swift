@@ -1,6 +1,6 @@
 import GyreBase
 
-/// Keys with a time at which each is due, in the cluster's milliseconds. Pure value.
+/// A set of keys, each with the cluster time in milliseconds at which it is due.
 struct ExpirySchedule {
     /// Times are rounded up to slots of this length.
     private static let slotMilliseconds: UInt64 = 16

@@ -8,7 +8,7 @@ struct Invalidation {
     let name: ObjectName?
     /// In `BCAST` mode, the length of the prefix. The keys of one prefix share a message.
     var prefixLength: Int?
-    /// Whether a write has caused it, which `NOLOOP` may find to be the client's own.
+    /// Whether a write has caused the invalidation. `NOLOOP` may identify that write as the client's own.
     var isWrite = false
     /// The number of the last command whose reply must be sent first.
     var barrier: UInt32?

@@ -7,7 +7,7 @@ package struct OrderedObjectSet<Element: AnyObject>: Sequence {
     private var slots: [Element?] = []
     /// The first slot that is not empty.
     private var start = 0
-    /// The slot of each object. Most sets never need this index, so it is built by a removal.
+    /// The slot of each object. Most sets never need this index, so it is built only when a removal needs it.
     private var places: [ObjectIdentifier: Int]?
     /// The number of objects.
     package private(set) var count = 0

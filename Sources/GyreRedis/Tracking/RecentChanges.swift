@@ -2,7 +2,7 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// The keys that were reported lately. They reveal repeated reports, and changes during a read. Pure value.
+/// The keys that were reported recently. They are used to detect duplicate reports, and changes during a read.
 struct RecentChanges {
     private struct Entry {
         var serial: UInt64
@@ -37,7 +37,7 @@ struct RecentChanges {
         return isRepeated
     }
 
-    /// Whether the key may have been reported since `serial` had that value.
+    /// Whether the key may have been reported since the given serial number.
     func mayHaveChanged(_ name: ObjectName, since serial: UInt64) -> Bool {
         serial < self.forgottenEnd || (self.current[name] ?? self.previous[name])?.serial ?? 0 > serial
     }

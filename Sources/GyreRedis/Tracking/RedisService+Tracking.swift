@@ -1,17 +1,17 @@
 package import GyreBase
 import NIOCore
 
-/// What the process around the node tells and asks about client-side caching.
+/// The interface of client-side caching for the server process.
 extension RedisService {
-    /// This node's disk has stored a change of a key, whose record now has that digest.
+    /// Reports that this node's disk has stored a change to a key, whose record now has `digest`.
     package func onStored(_ name: ObjectName, digest: UInt64, unindexedExpiry: WallTime?) {
         self.changeReporter.report(.stored(name, digest: digest))
         guard let expiry = unindexedExpiry, Database.buckets.contains(name.bucket) else { return }
         self.changeReporter.scheduleExpiry(of: name, at: expiry.milliseconds)
     }
 
-    /// The rights of a user, or the access mode, have changed. A client in `BCAST` mode may now have cached keys about
-    /// which it is no longer told.
+    /// Handles a change to a user's rights or to the access mode. A client in `BCAST` mode may have cached keys whose
+    /// changes it no longer receives.
     package func onRightsChange() { self.tracking.resetBroadcasts() }
 
     /// `tracking_clients` of `INFO`.

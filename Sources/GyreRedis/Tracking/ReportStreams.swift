@@ -1,6 +1,6 @@
 import GyreBase
 
-/// The streams of reports that a tracking node receives, and whether any report is missing. Pure value.
+/// The streams of reports that a tracking node receives, and whether any report is missing.
 struct ReportStreams {
     private struct Stream {
         let id: UInt64
@@ -8,7 +8,7 @@ struct ReportStreams {
         var heardAt: Instant
     }
 
-    /// A stream is broken after so long without a report.
+    /// A stream counts as broken after this long without a report.
     private static let silenceMax = TimeSpan.seconds(3)
 
     private var streams: [NodeID: Stream] = [:]
@@ -19,10 +19,10 @@ struct ReportStreams {
     /// Whether that peer is known to report its changes.
     func contains(_ node: NodeID) -> Bool { self.streams[node] != nil }
 
-    /// Notes a report. Returns false if the peer may have had changes that no earlier report has brought.
+    /// Records a report. Returns false if earlier changes of the peer may have been missed.
     mutating func accept(stream id: UInt64, sequence: UInt64, from node: NodeID, at now: Instant) -> Bool {
         let known = self.streams[node]
-        // A report that was overtaken has already counted as a gap.
+        // A report that arrives out of order has already been counted as a gap.
         if let known, known.id == id, sequence <= known.sequence { return true }
         self.streams[node] = Stream(id: id, sequence: sequence, heardAt: now)
         return known?.id == id && known?.sequence == sequence - min(sequence, 1)

@@ -3,7 +3,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The keys that the commands of a script have read and changed. Pure value.
+/// The keys that the commands of a script have read and changed.
 struct KeyUse: Sendable {
     var read: Set<ObjectName> = []
     var changed: Set<ObjectName> = []
@@ -13,7 +13,8 @@ struct KeyUse: Sendable {
         if flags.contains(.write) {
             self.changed.formUnion(transaction.namesChangedByCommand)
         } else if flags.contains(.readsAnyKey) {
-            // Its user may read all keys of this database. The transaction may also have keys of other clients.
+            // The command's user may read all keys of this database, but the transaction may also have keys of other
+            // clients.
             self.read.formUnion(transaction.keys.map(\.name).filter { $0.bucket == names.first?.bucket })
         } else {
             self.read.formUnion(names)
@@ -21,12 +22,12 @@ struct KeyUse: Sendable {
     }
 }
 
-/// One command of a tracking client. It collects what the command uses, and registers that if the command succeeds.
+/// One command of a tracking client. It collects the keys that the command uses, and registers them if it succeeds.
 final class TrackedCall {
     /// What a read has found.
     struct Read {
         let name: ObjectName
-        /// Nil if its own transaction has changed the key, so that the version is not known.
+        /// Nil if the command's own transaction has changed the key, so that the version is not known.
         let version: KeyVersion?
         let expiry: UInt64?
     }
@@ -34,11 +35,11 @@ final class TrackedCall {
     let tracker: Tracker
     /// The position in the reports when the command began.
     let position: Tracking.Position
-    /// False where `OPTIN` or `OPTOUT` excludes the command, and in `BCAST` mode.
+    /// False if `OPTIN` or `OPTOUT` excludes the command, and in `BCAST` mode.
     let tracksReads: Bool
     private let interruptions: Int
     private var reads: [ObjectName: Read] = [:]
-    /// The keys that it has changed, and whether no other work shares that write.
+    /// The keys that the command has changed, each with whether no other work shares the write.
     private var changes: [ObjectName: Bool] = [:]
 
     init(_ tracker: Tracker, position: Tracking.Position, tracksReads: Bool) {
@@ -67,7 +68,7 @@ final class TrackedCall {
         }
     }
 
-    /// The work that used these keys has failed, or begins again.
+    /// Discards what was recorded for `names`, or for all keys, because the work has failed or restarts.
     func forget(_ names: [ObjectName]? = nil) {
         guard let names else {
             self.reads = [:]
@@ -80,7 +81,8 @@ final class TrackedCall {
         }
     }
 
-    /// The work has succeeded, and its reply has not been sent yet. `names` limits this to one part of the command.
+    /// Registers the keys after the work has succeeded and before its reply is sent. `names` limits this to one part of
+    /// the command.
     func finish(_ names: [ObjectName]? = nil) {
         for name in names ?? self.changes.keys.sorted() {
             guard let isExclusive = self.changes.removeValue(forKey: name) else { continue }

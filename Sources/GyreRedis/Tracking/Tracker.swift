@@ -8,11 +8,11 @@ import NIOCore
 /// An invalidation waits for the replies that were outstanding when it arose, so it never overtakes the value that it
 /// invalidates.
 final class Tracker {
-    /// Waiting invalidations of more bytes are replaced by one of all keys.
+    /// If the queued invalidations exceed this size, they are replaced by one invalidation of all keys.
     private static let queueBytesMax = 4 << 20
-    /// The most keys in one message.
+    /// The maximum number of keys in one message.
     private static let messageKeysMax = 1_024
-    /// How long `NOLOOP` expects the announcement of an own write, and for how many keys.
+    /// How long `NOLOOP` expects the announcement of the client's own write. `ownWritesMax` limits the number of keys.
     private static let ownWriteSpan = TimeSpan.seconds(1)
     private static let ownWritesMax = 1_024
     private static let channel = "__redis__:invalidate"
@@ -20,28 +20,28 @@ final class Tracker {
     private weak var client: Client?
     private unowned let service: RedisService
     private(set) var options: TrackingOptions
-    /// The client that gets its invalidations, and the user of that client when it was chosen.
+    /// The client that receives the invalidations. `receiverUser` is the user of that client when it was chosen.
     private weak var receiver: Client?
     private var receiverUser: UserName?
-    /// In `BCAST` mode, its prefixes in ascending order.
+    /// In `BCAST` mode, the prefixes in ascending order.
     var prefixes: [ByteBuffer] = []
-    /// Its keys in the table, which maintains this set.
+    /// The client's keys in the `TrackingTable`, which maintains this set.
     var keys: Set<ObjectName> = []
     /// Whether `CLIENT CACHING` applies to the next command.
     var hasCachingChoice = false
-    /// False until `CLIENT TRACKING ON` is answered, and after the end.
+    /// True from the reply to `CLIENT TRACKING ON` until tracking ends.
     var isActive = false
     private(set) var isRedirectBroken = false
     /// How often waiting invalidations were dropped.
     private(set) var interruptions = 0
-    /// The user under whose rights it has cached keys.
+    /// The user under whose rights the client has cached keys.
     private var user: User
     private var queue = InvalidationQueue()
     private var queued: Reservation
     private var isSendScheduled = false
     /// The number of the last unanswered command that may return a value which is already invalidated.
     private var lastRead: UInt32?
-    /// In `BCAST` mode with `NOLOOP`, the own writes that were not announced yet, and until when they are expected.
+    /// In `BCAST` mode with `NOLOOP`, the client's own writes that have not been announced yet, with their deadlines.
     private var ownWrites: [ObjectName: Instant] = [:]
 
     init(_ client: Client, options: TrackingOptions) {
@@ -71,15 +71,16 @@ final class Tracker {
         self.service.tracking.register(read, for: self, since: position)
     }
 
-    /// The command that was entered last reads these keys in a way that cannot be tracked.
+    /// Invalidates keys that the latest command reads in a way that cannot be tracked.
     func onUntrackableRead(of names: [ObjectName]) {
         guard self.tracksReads else { return }
         self.lastRead = self.client?.pipeline.last?.number
         for name in names { self.invalidate(name) }
     }
 
-    /// With `NOLOOP`, the client has changed a key. `isIdentifiable` is false if other work shares the write, or if its
-    /// announcement may have been dropped. Skipping an announcement could then hide the write of another client.
+    /// Handles a write by the client itself under `NOLOOP`. `isIdentifiable` is false if other work shares the write,
+    /// or if its announcement may have been dropped. Skipping an announcement could then hide the write of another
+    /// client.
     func onOwnWrite(of name: ObjectName, isIdentifiable: Bool) {
         guard self.isActive else { return }
         let isBroadcast = self.options.mode == .broadcast
@@ -111,7 +112,8 @@ final class Tracker {
         self.sendDue()
     }
 
-    /// A key with one of its prefixes has changed. Keys that change in the same turn share a message.
+    /// Announces a change to a key with one of the client's prefixes. Keys that change in the same turn share a
+    /// message.
     func broadcast(_ name: ObjectName, prefixLength: Int, isWrite: Bool) {
         guard self.isActive, self.client?.user.rights()?.mayRead(name) ?? true else { return }
         if isWrite, let until = self.ownWrites.removeValue(forKey: name), self.service.host.instant < until { return }
@@ -177,7 +179,7 @@ final class Tracker {
 
     private func isAnswered(_ number: UInt32?) -> Bool {
         guard let number, let first = self.client?.pipeline.first else { return true }
-        // A blocked client has no other reply outstanding, and whatever it gets will be read later.
+        // A blocked client has no other reply outstanding, and its reply will come from a later read.
         if first.isBlocking, self.client?.blocked?.isLooking == false { return true }
         return Int32(truncatingIfNeeded: first.number &- number) > 0
     }

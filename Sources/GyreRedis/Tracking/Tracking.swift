@@ -7,7 +7,7 @@ import NIOCore
 /// Client-side caching on a node with tracking clients: it receives the reports of all nodes, and decides what to
 /// invalidate (docs/internals/messaging.md#tracking).
 final class Tracking {
-    /// A moment in the sequence of reports.
+    /// A position in the sequence of reports.
     struct Position {
         let resets: UInt64
         let serial: UInt64
@@ -22,11 +22,11 @@ final class Tracking {
     private static let startWaitMax = TimeSpan.seconds(1)
     private static let subscribeInterval = TimeSpan.seconds(1)
     private static let reviewInterval = TimeSpan.milliseconds(100)
-    /// If the cluster's time goes back by more than this, expired keys may be back.
+    /// If the cluster time goes back by more than this, expired keys may reappear.
     private static let clockStepMilliseconds: UInt64 = 100
-    /// The most keys that are being verified. Any other is invalidated instead.
+    /// The maximum number of keys that are verified at once. Further keys are invalidated instead.
     private static let verificationsMax = 256
-    /// The most keys of an ended tracker that are removed in one turn.
+    /// The maximum number of an ended tracker's keys that are removed in one turn.
     private static let removalsMax = 1_024
 
     private unowned let service: RedisService
@@ -110,7 +110,7 @@ final class Tracking {
 
     // MARK: - Reads
 
-    /// A client is about to get the result of a read that began at `position`.
+    /// Registers a read that began at `position`, just before the client receives its result.
     func register(_ read: TrackedCall.Read, for tracker: Tracker, since position: Position) {
         guard let version = read.version, position.resets == self.resets, self.hasReportingMajority(read.name) else {
             return tracker.invalidate(read.name)
@@ -121,14 +121,15 @@ final class Tracking {
         self.enforceLimits()
     }
 
-    /// Whether most owners of the key report. Otherwise a read may see only hints, whose changes are not reported.
+    /// Whether a majority of the key's owners send reports. Otherwise a read may see only hints, whose changes are not
+    /// reported.
     private func hasReportingMajority(_ name: ObjectName) -> Bool {
         let host = self.service.host
         let count = host.reachableOwners(of: name).count { $0 == host.nodeID || self.streams.contains($0) }
         return count >= min(host.majority, host.memberCount)
     }
 
-    /// Whether so many nodes do not report that some key may lack a reporting majority.
+    /// Whether so many nodes send no reports that some key may lack a reporting majority.
     private var mayLackMajority: Bool {
         let host = self.service.host
         let reporting = 1 + self.streams.nodes.count { host.canReach($0) }
@@ -181,7 +182,7 @@ final class Tracking {
     func onEvent(_ event: TrackingEvent, from node: NodeID) {
         switch event {
         case .stored(let name, let digest):
-            // The readers since the first report of this record may or may not have seen it.
+            // Clients that have read the key since the first report of this record may or may not have seen it.
             if self.recent.note(name, digest: digest) {
                 self.verify(name)
             } else {
@@ -196,7 +197,8 @@ final class Tracking {
         }
     }
 
-    /// A transaction of this node has committed. Its replicas may report only after its client has the reply.
+    /// Invalidates the keys of a local commit, because the replicas may report them only after the client has its
+    /// reply.
     func onCommit(_ transaction: borrowing Transaction) {
         guard self.isSubscribed else { return }
         let names = transaction.namesToWrite
@@ -207,7 +209,8 @@ final class Tracking {
         }
     }
 
-    /// Whether the last commit has written that key. It is true once, however many commands have changed the key.
+    /// Whether the last commit has written the key. This returns true only once, even if several commands changed the
+    /// key.
     func claimWrite(of name: ObjectName) -> Bool { self.lastWritten.remove(name) != nil }
 
     /// Invalidates everything for the clients in `BCAST` mode.

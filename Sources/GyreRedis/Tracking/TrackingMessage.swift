@@ -1,7 +1,7 @@
 import GyreBase
 import NIOCore
 
-/// A reason why a cached value may be out of date. Pure value.
+/// A reason why a cached value may be out of date.
 enum TrackingEvent: Equatable {
     /// A replica has stored a change. Replicas that store the same record report the same digest.
     case stored(ObjectName, digest: UInt64)
@@ -10,7 +10,7 @@ enum TrackingEvent: Equatable {
     /// A `FLUSHDB` or `FLUSHALL` has begun.
     case flush
 
-    /// About how many bytes it takes in a message.
+    /// The approximate encoded size.
     var bytes: Int {
         switch self {
         case .stored(let name, _), .expired(let name): name.key.readableBytes + 24
@@ -33,14 +33,15 @@ enum TrackingEvent: Equatable {
 /// - 2 expired: name
 /// - 3 flush
 enum TrackingMessage: Equatable {
-    /// The sender has tracking clients. It repeats this every second, and each time it gets a report.
+    /// The sender has tracking clients. It repeats this message every second, and receives a report in response to
+    /// each.
     case subscribe
     /// The sender has no tracking client any more.
     case unsubscribe
     /// The events since the previous report of the same stream, whose reports are numbered consecutively.
     case report(stream: UInt64, sequence: UInt64, [TrackingEvent])
 
-    // The first byte of a message, and of an event; never renumber.
+    // The first byte of a message (`Kind`) and of an event (`EventKind`). Never change these values.
     private enum Kind: UInt8 {
         case subscribe = 1
         case unsubscribe = 2

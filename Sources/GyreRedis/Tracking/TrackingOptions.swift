@@ -1,11 +1,11 @@
 import GyreBase
 import NIOCore
 
-/// The options of `CLIENT TRACKING`. Pure value.
+/// The options of `CLIENT TRACKING`.
 struct TrackingOptions {
     enum Mode { case standard, optIn, optOut, broadcast }
 
-    /// The most prefixes of one connection.
+    /// The maximum number of prefixes of one connection.
     static let prefixesMax = 256
 
     private(set) var redirect: UInt64?

@@ -6,9 +6,9 @@ import NIOCore
 /// The keys that clients of this node have read and may have cached.
 final class TrackingTable {
     private struct Entry {
-        /// The name in memory of its own.
+        /// A copy of the name with its own storage.
         let name: ObjectName
-        /// What all of its readers have read.
+        /// The version that all readers of the key have read.
         let version: KeyVersion
         let serial: UInt64
         var readers = OrderedObjectSet<Tracker>()
@@ -23,7 +23,7 @@ final class TrackingTable {
 
     /// `tracking-table-max-keys`; 0 for no limit on the number of keys.
     var keysMax = 1_000_000
-    /// How many pairs of a key and a reader there are.
+    /// The total number of key-reader pairs.
     private(set) var itemCount = 0
     private let bytesMax: Int
     private var entries: [ObjectName: Entry] = [:]
@@ -44,7 +44,7 @@ final class TrackingTable {
 
     func version(of name: ObjectName) -> KeyVersion? { self.entries[name]?.version }
 
-    /// Adds a reader. If the key is in the table, it must have that version.
+    /// Adds a reader. If the key is already in the table, it must have the same `version`.
     func add(_ reader: Tracker, to name: ObjectName, version: KeyVersion, expiry: UInt64?) {
         let name = self.entries[name]?.name ?? self.addEntry(name.copied, version)
         invariant(self.entries[name]?.version == version, "readers of different versions share an entry")

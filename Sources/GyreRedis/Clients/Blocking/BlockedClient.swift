@@ -4,63 +4,66 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// A client in a command such as `BLPOP`. It runs the command on one key at a time, on the first that has something, until that takes something.
-/// One in `XREAD` or `XREADGROUP` runs its command on all keys until that has a reply.
+/// A client in a blocking command such as `BLPOP`. It tries the non-empty keys one at a time, in order, until the
+/// command pops an element. For `XREAD` and `XREADGROUP`, it runs the command on all keys until there is a reply.
+///
+/// One such attempt is called a *look*.
 final class BlockedClient: Work {
-    /// How often it looks though nobody has reported anything.
+    /// How often the client polls its keys if it receives no notification.
     static let interval = TimeSpan.seconds(10)
-    /// How long it waits for the memory that its reply needs, and how often it asks for that.
+    /// How long the client waits for the memory that its reply needs. It retries after each `memoryWaitStep`.
     private static let memoryWaitMost = TimeSpan.seconds(10)
     private static let memoryWaitStep = TimeSpan.milliseconds(20)
 
-    /// The keys that it takes from, in the order of its arguments.
+    /// The keys to pop from, in the order of the arguments.
     let sources: [ObjectName]
-    /// The streams that it reads instead.
+    /// The streams to read, for `XREAD` and `XREADGROUP`.
     let streams: [ObjectName]
-    /// When it began, in the cluster's milliseconds.
+    /// When the command began, in milliseconds of cluster time.
     let since: UInt64
-    /// Its position in the order in which the clients of this node have blocked.
+    /// The client's position in the order in which the clients of this node have blocked.
     let serial: UInt64
-    /// Whether it has looked and found nothing.
+    /// Whether at least one look has found nothing.
     private(set) var hasWaited = false
-    /// When its latest look began.
+    /// When the latest look began.
     private(set) var lookedAt = Instant.start
 
     private let service: RedisService
     private let call: Call
-    /// Where it puts what it takes, if anywhere.
+    /// The key to which the popped element is moved, if any.
     private let destination: ObjectName?
     private var read: StreamRead?
-    /// Nil while its client waits for ever.
+    /// Nil if the command has no timeout.
     private var deadline: Instant?
     private let isForever: Bool
     private let beganAt: Instant
     private var done: ((Reply?) -> Void)?
     private var cancelTimer: (() -> Void)?
     private(set) var isLooking = false
-    /// Whether something was reported since its last look began.
+    /// Whether the client was woken since its latest look began.
     private(set) var isWoken = false
     private var hasLeft = false
-    /// What `CLIENT UNBLOCK` has it reply.
+    /// The reply that `CLIENT UNBLOCK` has requested.
     private var dismissal: Reply?
-    /// When to look again, if its latest look has left an element to a client of another node.
+    /// When to look again, if the latest look has left an element to a client of another node.
     private var retryAt: Instant?
-    /// The source that is being tried, and what came of it.
+    /// The index of the source that is being tried. `reply` is the result of that attempt.
     private var source = 0
     private var reply: Reply?
-    /// The bytes of that reply, where they are known.
+    /// The size of the reply, if it is known.
     private var replyBytes = 0
     private var reservation: ReplyReservation
-    /// When it stops waiting for memory.
+    /// When the wait for memory times out.
     private var memoryWaitEnd: Instant?
 
-    /// `done` is called once; without a reply when the client has left, or waits for ever and the node stops.
+    /// `done` is called once. It receives nil if the client has left, or if the node stops while a command without a
+    /// timeout is waiting.
     init(
         _ call: Call, _ names: [ObjectName], read: StreamRead?, seconds: Double, _ service: RedisService,
         done: @escaping (Reply?) -> Void
     ) {
         self.reservation = ReplyReservation(in: service.memory)
-        // Only those with two fixed keys move something.
+        // The only blocking commands with two fixed keys are those that move an element.
         let moves = call.command.keys.last == 2
         (self.sources, self.destination) = moves ? ([names[0]], names[1]) : (read == nil ? names : [], nil)
         (self.streams, self.read) = (read == nil ? [] : names, read)
@@ -68,7 +71,7 @@ final class BlockedClient: Work {
         (self.since, self.isForever) = (service.host.clusterTime.milliseconds, seconds == 0)
         self.beganAt = service.host.instant
         self.serial = service.blocked.nextSerial()
-        // A hundred years are for ever.
+        // The timeout is capped at about a hundred years.
         let span = TimeSpan(nanoseconds: Int64(min(seconds, 3_000_000_000) * 1_000_000_000))
         self.deadline = seconds == 0 ? nil : service.host.instant.advanced(by: span)
     }
@@ -78,31 +81,31 @@ final class BlockedClient: Work {
         self.look()
     }
 
-    /// Waits no longer; its client is gone.
+    /// Stops waiting, because the client has disconnected.
     func cancel() { self.end(nil) }
 
-    /// Its connection ends, and it gets only what is there at once.
+    /// Stops waiting, because the connection is closing. The client gets only an element that is available at once.
     func leave() {
         self.hasLeft = true
         if !self.isLooking { self.end(nil) }
     }
 
-    /// Ends with that reply, unless it is just taking something.
+    /// Ends the wait with `reply`, unless a look in progress pops an element.
     func dismiss(with reply: Reply) { if self.isLooking { self.dismissal = reply } else { self.end(reply) } }
 
-    /// Looks a last time; the node stops.
+    /// Looks one last time, because the node is stopping.
     func hurry() {
         self.deadline = self.service.host.instant
         self.wake()
     }
 
-    /// There may be something to take.
+    /// Notifies the client that an element may be available.
     func wake() { if self.isLooking { self.isWoken = true } else if self.done != nil { self.look() } }
 
-    /// Whether it waits in `XREADGROUP`.
+    /// Whether the command is `XREADGROUP`.
     var readsAsGroup: Bool { self.call.command.name == "xreadgroup" }
 
-    /// Whether its timeout has expired.
+    /// Whether the timeout has expired.
     func isDue(at now: Instant) -> Bool { self.deadline.map { now >= $0 } ?? false }
 
     // MARK: - Looking
@@ -119,7 +122,7 @@ final class BlockedClient: Work {
         if self.read == nil { self.look(from: 0) } else { self.readStreams() }
     }
 
-    /// Whether nobody would get what it takes.
+    /// Whether the client has gone, so that a popped element would be lost.
     private var isGone: Bool { self.done == nil || self.hasLeft && self.hasWaited }
 
     private func readStreams() {
@@ -182,7 +185,7 @@ final class BlockedClient: Work {
         return self.reply?.isError == true && !names.isOneKey && transaction.isChangedByCommand ? .abandoned : .done
     }
 
-    /// How many members a list or a sorted set has; 0 for anything else.
+    /// The length of a list or sorted set, or 0 for any other value.
     private static func length(of key: inout KeyState) -> Int {
         key.kind.flatMap { $0.isQueue ? try? key.collection($0, byName: true).length : nil } ?? 0
     }
@@ -197,7 +200,7 @@ final class BlockedClient: Work {
         }
     }
 
-    /// What it has noted of a pop is not true any more.
+    /// The pop is undone, so the length that was recorded after it is no longer valid.
     func restart() {
         self.reservation.release()
         self.service.blocked.lengths.note(self.sources[self.source], length: 1)
@@ -216,7 +219,7 @@ final class BlockedClient: Work {
         }
     }
 
-    /// Ends with a reply, unless that only says that there is no memory for what it has found.
+    /// Ends with `reply`. If there was no memory for the real reply, waits for memory instead.
     private func conclude(_ reply: Reply) {
         guard reply == .overloaded, self.replyBytes > Reservation.freeBytes,
             self.replyBytes <= self.service.memory.most,
@@ -226,8 +229,8 @@ final class BlockedClient: Work {
         self.waitForMemory()
     }
 
-    /// Looks again once it has reserved the memory. Without the reservation, all waiting clients would build their replies each time
-    /// that there is room for one.
+    /// Reserves the memory for the reply, and then looks again. Without the reservation, all waiting clients would
+    /// build their replies each time that there is room for one.
     private func waitForMemory() {
         self.cancelTimer = self.service.host.schedule(after: Self.memoryWaitStep) { [weak self] in
             guard let self else { return }
@@ -238,7 +241,7 @@ final class BlockedClient: Work {
         }
     }
 
-    /// It has found nothing.
+    /// Handles a look that has found nothing: waits, looks again or times out.
     private func rest() {
         self.isLooking = false
         self.memoryWaitEnd = nil
@@ -252,7 +255,7 @@ final class BlockedClient: Work {
             guard self.retryAt == nil else { return self.look() }
             return self.isForever ? self.end(nil) : self.timeOut()
         }
-        // Its first look may have trusted what another client had seen.
+        // The first look may have relied on lengths that were cached for another client.
         let span = self.hasWaited || self.sources.count <= 1 ? Self.interval : QueueLengths.trustSpan
         let next = min(max(now, self.retryAt ?? now.advanced(by: span)), self.deadline ?? .distantFuture)
         if !self.hasWaited { self.service.blocked.noteFirstWait(of: self) }
@@ -261,8 +264,8 @@ final class BlockedClient: Work {
         self.cancelTimer = self.service.host.schedule(after: next.since(now)) { [weak self] in self?.look() }
     }
 
-    /// The null reply says that the keys were empty. Each strict key must have been seen so during this command, and
-    /// not only before it.
+    /// Replies with null, which claims that the keys were empty. Each strict key must therefore have been seen empty
+    /// during this command, not only before it.
     private func timeOut() {
         let isStrict = self.sources.count > 1 && self.service.host.usesBallots(in: self.sources[0].bucket)
         if isStrict, self.service.blocked.lengths.forgetEmpty(self.sources, lookedAtBefore: self.beganAt) {
@@ -298,7 +301,7 @@ extension Client {
         return seconds
     }
 
-    /// Lets the client wait until there is something to take; meanwhile nothing else of it is run.
+    /// Blocks the client until an element is available. None of its other commands run in the meantime.
     func block(_ command: Command, _ arguments: Arguments, _ names: [ObjectName]) throws {
         let read = StreamRead.commands.contains { $0 === command } ? try StreamRead(arguments) : nil
         let seconds = try read?.seconds ?? self.seconds(of: command, arguments)
@@ -310,7 +313,7 @@ extension Client {
         self.schedule(
             pending,
             .job { done in
-                // The writes before it have outlived the client. Nobody would get what it takes.
+                // The client has disconnected while its earlier writes ran. A popped element would be lost.
                 guard self.isConnected else { return done(.null) }
                 let blocked = BlockedClient(call, names, read: read, seconds: seconds, self.service) { reply in
                     (self.blocked, self.isPaused) = (nil, false)

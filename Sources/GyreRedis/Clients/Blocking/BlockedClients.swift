@@ -4,28 +4,29 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The blocked clients of a node, in their order for each key, and the decision which of them to wake.
+/// Keeps the blocked clients of a node in order for each key, and decides which of them to wake.
 ///
 /// In a small cluster, a node that fills an empty list or sorted set reports that to all nodes, each of which wakes its
-/// first client. Nodes also tell each other since when their first client waits (`RemoteWaiters`). In a large cluster,
-/// both reports go to the key's owners, which choose the node to wake (`WaiterRegistry`). A client that leaves elements
-/// wakes the next clients. A message may be lost, so each client also reads its keys from time to time.
+/// first client. Nodes also tell each other when their first client began to wait (`RemoteWaiters`). In a large
+/// cluster, both reports go to the key's owners, which choose the node to wake (`WaiterRegistry`).
+///
+/// A client that leaves elements wakes the next clients. A message may be lost, so each client also polls its keys.
 final class BlockedClients {
     /// Whether a client may take an element that it has found.
     enum Permission {
         case granted
-        /// The elements are for earlier clients of this node, which wake the client if they leave any.
+        /// The elements are reserved for earlier clients of this node, which wake this client if any are left.
         case refused
-        /// The elements are for clients of other nodes. The client must look again at that time.
+        /// The elements are reserved for clients of other nodes. The client must look again at the given time.
         case deferred(until: Instant)
     }
 
-    /// A client with more keys is not announced to other nodes, which would take a message for each key and job.
+    /// A client with more keys than this is not announced to other nodes, because that costs a message per key and job.
     private static let announcedKeysMax = 8
 
     private unowned let service: RedisService
     private var waiting: [ObjectName: WaitingLine] = [:]
-    /// The clients that read streams. One entry may be for all of them, so all are woken.
+    /// The clients that read streams. One entry may serve all of them, so all are woken.
     private var readers: [ObjectName: WaitingLine] = [:]
     private var lastSerial: UInt64 = 0
     /// How many clients are blocked.
@@ -63,13 +64,14 @@ final class BlockedClients {
         for name in client.sources { self.waiting[name, default: WaitingLine()].add(client) }
     }
 
-    /// A client has found nothing for the first time.
+    /// Records that a client has found nothing for the first time.
     func noteFirstWait(of client: BlockedClient) {
         let isAnnounceable = client.sources.count <= Self.announcedKeysMax
         for name in client.sources { self.waiting[name]?.noteWait(of: client, isAnnounceable: isAnnounceable) }
     }
 
-    /// A client that was woken during a look begins the next one, and must be woken again for further elements.
+    /// Records that a client that was woken during a look begins another look. It must be woken again for further
+    /// elements.
     func noteRepeatedLook(of client: BlockedClient) {
         for name in client.sources { self.waiting[name]?.noteLook(of: client) }
     }
@@ -88,7 +90,7 @@ final class BlockedClients {
             if self.waiting[name]?.clients.isEmpty ?? false { self.waiting[name] = nil }
             let isFilled = self.lengths.length(of: name) > 0
             if wasAnnounced { self.report(name, isFilled: isFilled) }
-            // The owner that has just got the report wakes the other clients when it is their turn.
+            // The owner that has just received the report wakes the other clients when it is their turn.
             let sinceMax =
                 wasAnnounced && self.registrations.usesOwners ? self.registrations.nextSince(for: name) : .max
             if isFilled { filled.append((name, sinceMax)) }
@@ -108,7 +110,7 @@ final class BlockedClients {
         let earlier = self.waiting[name]?.waitedCount(before: client) ?? 0
         guard length > earlier else { return .refused }
         let now = self.service.host.instant
-        // The reply to a timeout would claim that the key is empty.
+        // A client whose timeout has expired may pop, because a null reply would claim that the key is empty.
         guard !client.isDue(at: now) else { return .granted }
         // A client that has just arrived also yields to those that began to wait in the same millisecond.
         let since = client.hasWaited ? client.since : client.since + 1
@@ -124,9 +126,9 @@ final class BlockedClients {
         for client in clients { client.wake() }
     }
 
-    /// A client of this node has filled these keys in one commit.
+    /// Handles a commit by a client of this node that has filled these keys.
     func onFilled(_ names: [ObjectName]) {
-        // A client that is woken for one of them must not skip another that it has named first.
+        // Mark all keys as filled first, so that a client woken for one does not skip another that it named earlier.
         for name in names where self.lengths.isKnownEmpty(name) { self.lengths.note(name, length: 1) }
         for name in names {
             if self.registrations.usesOwners, self.service.fillReports.report(name) {
@@ -149,12 +151,12 @@ final class BlockedClients {
         for client in self.readers[name]?.clients ?? [] { client.wake() }
     }
 
-    /// These buckets were flushed, so their consumer groups are gone.
+    /// Wakes the stream readers in flushed buckets, whose consumer groups no longer exist.
     func onFlush(of buckets: [ByteBuffer]) {
         for name in self.readers.keys.sorted() where buckets.contains(name.bucket) { self.wakeReaders(of: name) }
     }
 
-    /// Forgets what is out of date.
+    /// Removes expired state.
     func sweep(at now: Instant) {
         self.registrations.sweep(at: now)
         self.lengths.sweep(at: now)
@@ -165,7 +167,7 @@ final class BlockedClients {
 
     private func announced(on name: ObjectName) -> BlockedClient? { self.waiting[name]?.announced }
 
-    /// A client has found nothing.
+    /// Tells other nodes that a client has found nothing and is waiting.
     func announce(_ client: BlockedClient) {
         guard client.sources.count <= Self.announcedKeysMax else { return }
         for name in client.sources where self.announced(on: name) === client {
@@ -175,7 +177,7 @@ final class BlockedClients {
         }
     }
 
-    /// Reports which client waits here for a key, and whether the key may have an element.
+    /// Reports this node's longest-waiting client for a key, and whether the key may have an element.
     private func report(_ name: ObjectName, isFilled: Bool, lookedAt: Instant? = nil) {
         if self.registrations.isActive {
             self.register(name, watches: false, lookedAt: lookedAt ?? self.service.host.instant)
@@ -208,7 +210,7 @@ final class BlockedClients {
         }
     }
 
-    /// A link has opened. The peer may have restarted, or may have missed announcements.
+    /// Handles a new link to a peer, which may have restarted or missed announcements.
     func onPeerUp(_ node: NodeID) {
         self.reviewRouting(relinked: node)
         guard !self.registrations.usesOwners else { return }
@@ -228,12 +230,12 @@ final class BlockedClients {
         self.registrations.send(.init(since: since, watches: watches, lookedAt: lookedAt), for: name)
     }
 
-    /// A client that takes no place in the owners' waiting line watches its keys instead.
+    /// Returns the keys that a client watches for every fill, because it does not join the owners' waiting line.
     private static func watchedKeys(of client: BlockedClient) -> [ObjectName] {
         client.sources.count > Self.announcedKeysMax ? client.sources : client.streams
     }
 
-    /// A client is about to read its keys.
+    /// Renews the watches of a client that is about to read its keys.
     func beginLook(of client: BlockedClient) {
         guard self.registrations.isActive else { return }
         let now = self.service.host.instant
@@ -243,7 +245,7 @@ final class BlockedClients {
         }
     }
 
-    /// An owner reports a fill. See `WaiterMessage.wake`.
+    /// Handles an owner's report of a fill. See `WaiterMessage.wake`.
     func onWake(_ name: ObjectName, nextSince: UInt64?) {
         if let nextSince {
             self.registrations.noteWake(for: name, nextSince: nextSince)

@@ -2,10 +2,11 @@ import GyreBase
 import GyreData
 import NIOCore
 
-/// Reports to a key's owners that the key may have something to take. See `WaiterRegistry`.
+/// Reports to a key's owners that the key may have an element. See `WaiterRegistry`.
 ///
-/// One owner is enough. If it does not acknowledge the report soon, it may be paused or cut off, and the others are told.
-/// An owner can also fail after it has acknowledged, so its latest reports are repeated when it becomes unreachable.
+/// One owner is enough. If it does not acknowledge the report soon, it may be paused or unreachable, so the report is
+/// sent to the others. An owner can also fail after it has acknowledged, so its latest reports are repeated when it
+/// becomes unreachable.
 final class FillReports {
     private struct Report {
         let name: ObjectName
@@ -14,14 +15,14 @@ final class FillReports {
     }
 
     private static let timeout = TimeSpan.milliseconds(100)
-    /// The most reports that wait for an acknowledgement. Further ones go to all owners at once.
+    /// The maximum number of unacknowledged reports. Further reports go to all owners at once.
     private static let unacknowledgedMax = 4_096
-    /// The most reports that are kept for the failure of their owner.
+    /// The maximum number of reports that are kept in case their owner fails.
     private static let recentMax = 1_024
 
     private unowned let service: RedisService
     private var unacknowledged: [UInt64: Report] = [:]
-    /// The reports that were sent to a single peer since the blocked clients have last read their keys by themselves.
+    /// The reports that were sent to a single peer within the polling interval of blocked clients.
     private var recent = CircularBuffer<Report>()
     private var serial: UInt64 = 0
     private var routingStamp: UInt64 = 0

@@ -10,7 +10,7 @@ final class QueueLengths {
     private struct Observation {
         /// A lower bound of the number of elements.
         let length: Int
-        /// When the read began that found this length.
+        /// The start time of the read that found this length.
         let lookedAt: Instant
         let expiresAt: Instant
     }
@@ -23,7 +23,7 @@ final class QueueLengths {
 
     /// How long a key counts as empty, or as filled, without another read.
     static let trustSpan = TimeSpan.seconds(1)
-    /// The most keys that are remembered, apart from filled keys for which a client waits.
+    /// The maximum number of cached keys. Filled keys for which a client waits may exceed it.
     private static let keysMax = 65_536
 
     private unowned let service: RedisService
@@ -32,16 +32,16 @@ final class QueueLengths {
 
     init(_ service: RedisService) { self.service = service }
 
-    /// How many elements the key had at least when it was last observed; 0 if that is unknown.
+    /// A lower bound of the key's length when it was last observed, or 0 if it is unknown.
     func length(of name: ObjectName) -> Int { self.observations[name]?.length ?? 0 }
 
     func isKnownEmpty(_ name: ObjectName) -> Bool { self.observations[name]?.length == 0 }
     func lookedAt(_ name: ObjectName) -> Instant? { self.observations[name]?.lookedAt }
 
-    /// When the read of the key began that is in flight, if there is one.
+    /// The start time of the key's read in flight, if there is one.
     func readBeganAt(_ name: ObjectName) -> Instant? { self.reads[name]?.beganAt }
 
-    /// Records the length that a read has found, which began at `lookedAt` or now.
+    /// Records the length that a read has found. `lookedAt` is the start time of the read, and defaults to now.
     func note(_ name: ObjectName, length: Int, lookedAt: Instant? = nil) {
         let now = self.service.host.instant
         let observation = Observation(
@@ -63,7 +63,8 @@ final class QueueLengths {
 
     func forget(_ name: ObjectName) { self.observations[name] = nil }
 
-    /// Forgets those of the keys that only a read before `instant` has found empty. Returns whether there were any.
+    /// Forgets the keys that were last found empty by a read that began before `instant`. Returns whether there were
+    /// any.
     func forgetEmpty(_ names: [ObjectName], lookedAtBefore instant: Instant) -> Bool {
         let stale = names.filter { self.observations[$0].map { $0.length == 0 && $0.lookedAt < instant } ?? false }
         for name in stale { self.forget(name) }

@@ -19,7 +19,7 @@ struct RemoteWaiters {
 
     private struct Waiter {
         let node: UInt64
-        /// When it began to wait, in the cluster's milliseconds.
+        /// When the client began to wait, in milliseconds of cluster time.
         let since: UInt64
         var heardAt: Instant
         var turn: Turn?
@@ -29,7 +29,7 @@ struct RemoteWaiters {
     static let turnSpan = TimeSpan.milliseconds(200)
     /// Without this limit, the client of a failed node would keep its turn on a key that changes constantly.
     private static let renewalsMax = 4
-    /// The most keys whose waiters are remembered.
+    /// The maximum number of keys whose waiters are remembered.
     private static let keysMax = 65_536
 
     /// For each key, the waiters in the order in which they began to wait.

@@ -9,12 +9,12 @@ struct WaiterAnnouncement {
     /// The longest-waiting client of the sender.
     struct Waiter {
         let node: UInt64
-        /// When it began to wait, in the cluster's milliseconds; 0 if the sender has no such client.
+        /// When the client began to wait, in milliseconds of cluster time, or 0 if the sender has no such client.
         let since: UInt64
     }
 
     let name: ObjectName
-    /// Nil in the announcements of early versions, which consist of the name of a filled key.
+    /// Nil in announcements from older versions, which contain only the name of a filled key.
     let waiter: Waiter?
     /// Whether the key may have an element.
     let isFilled: Bool

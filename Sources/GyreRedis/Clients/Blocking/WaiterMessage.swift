@@ -26,32 +26,32 @@ import NIOCore
 /// Messages on this channel from older peers are dropped, because those peers forward anything that a client publishes
 /// on it.
 enum WaiterMessage: Equatable {
-    /// Who waits for a key at the sender.
+    /// Describes the sender's clients that wait for a key.
     struct Registration: Equatable {
-        /// When its longest-waiting client began to wait, in the cluster's milliseconds; 0 if it has none.
+        /// When the longest-waiting client began to wait, in milliseconds of cluster time, or 0 if there is none.
         let since: UInt64
-        /// Whether it wants to hear of every fill from now on, whoever has waited longest.
+        /// Whether the sender wants to be notified of every fill, regardless of which client has waited longest.
         let watches: Bool
-        /// When the read began that found the key empty, by the sender's monotonic clock.
+        /// The start time of the read that found the key empty, on the sender's monotonic clock.
         let lookedAt: Instant
         /// Whether the owner may have been notified of a fill while it could not wake the sender.
         var followsGap = false
     }
 
-    /// To each owner of the key.
+    /// To each owner of the key: registers the sender's waiting clients.
     case register(ObjectName, Registration)
-    /// To one owner: the key may have something to take. The owner acknowledges the serial number, unless it is 0.
+    /// To one owner: the key may have an element. The owner acknowledges the serial number, unless it is 0.
     case filled(ObjectName, serial: UInt64)
     case acknowledged(ObjectName, serial: UInt64)
-    /// From an owner: the key was filled. With `nextSince`, the receiver has the longest-waiting client, and must pass on
-    /// what it leaves. That is when the longest-waiting client of any other node began to wait.
+    /// From an owner: the key was filled. If `nextSince` is set, the receiver has the longest-waiting client, and must
+    /// report any elements that it leaves. `nextSince` is the time at which the next node's client began to wait.
     case wake(ObjectName, nextSince: UInt64?)
     /// The immediate answer to a wake with `nextSince`: a client is reading the key.
     case woken(ObjectName)
     /// An owner's answer to a new registration: the key may have been filled `age` ago.
     case filledRecently(ObjectName, lookedAt: Instant, age: TimeSpan)
 
-    // The first byte; never renumber.
+    // The first byte of a message. Never change these values.
     private enum Kind: UInt8 {
         case register = 1
         case filled = 2
@@ -61,7 +61,7 @@ enum WaiterMessage: Equatable {
         case woken = 6
     }
 
-    /// The bound of a time in nanoseconds, which keeps calculations with it from overflowing.
+    /// The upper bound of a time in nanoseconds, which keeps calculations from overflowing.
     private static let nanosecondsMax: UInt64 = 1 << 62
 
     var encoded: ByteBuffer {

@@ -6,19 +6,19 @@ final class WaiterRegistrations {
     private struct Registered {
         /// The owners that have the registration.
         var owners: [NodeID]
-        /// When the node last asked to hear of every fill.
+        /// When this node last asked to be notified of every fill.
         var watchedAt: Instant?
-        /// Whether it has a client in the owners' waiting line.
+        /// Whether this node has a client in the owners' waiting line.
         var isWaiting = false
         /// When the longest-waiting client of any other node began to wait, as of the last wake.
         var nextSince: UInt64 = 0
     }
 
-    /// A watch is renewed by a read that begins this long after it.
+    /// A watch is renewed by the first read that begins after this interval.
     private static let renewalInterval = BlockedClient.interval / 2
     /// How long a watch is relied on. The owners keep it longer.
     private static let watchSpan = BlockedClient.interval * 2
-    /// The most keys that are remembered. A registration for any other key is sent again with every read.
+    /// The maximum number of remembered keys. A registration for any other key is sent again with every read.
     private static let keysMax = 65_536
 
     private unowned let service: RedisService
@@ -33,7 +33,8 @@ final class WaiterRegistrations {
 
     init(_ service: RedisService) { self.service = service }
 
-    /// Follows the size of the cluster and its links. Returns whether an owner may lack the registrations of this node.
+    /// Updates `usesOwners` and `isActive` from the cluster's size and links. Returns whether an owner may lack the
+    /// registrations of this node.
     func review(hasNewLink: Bool) -> Bool {
         let host = self.service.host
         let now = host.instant
@@ -67,7 +68,7 @@ final class WaiterRegistrations {
         for owner in owners { self.service.send(.register(name, registration), to: owner) }
         let known = self.registered[name]
         guard known != nil || self.registered.count < Self.keysMax else { return }
-        // If the owners have changed, `repeatAtNewOwners` must still find that out.
+        // Keep the old list of owners, so that `repeatAtNewOwners` can still detect a change.
         var entry = known ?? Registered(owners: owners)
         entry.isWaiting = registration.since > 0
         if registration.watches { entry.watchedAt = host.instant }

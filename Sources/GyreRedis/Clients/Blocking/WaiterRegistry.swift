@@ -9,11 +9,11 @@ import NIOCore
 final class WaiterRegistry {
     private struct Entry {
         let node: NodeID
-        /// When the node's longest-waiting client began to wait, in the cluster's milliseconds.
+        /// When the node's longest-waiting client began to wait, in milliseconds of cluster time.
         var since: UInt64 = 0
         var waitsUntil = Instant.start
         var watchesUntil = Instant.start
-        /// Whether it was woken and has not answered in time.
+        /// Whether the node was woken and has not answered in time.
         var isUnresponsive = false
 
         func isExpired(at now: Instant) -> Bool { now >= self.waitsUntil && now >= self.watchesUntil }
@@ -32,14 +32,14 @@ final class WaiterRegistry {
     /// How long a node keeps its turn once it has acknowledged the wake. If the turn passed on sooner on a busy key,
     /// each further node would wait for the key's lock too, and make all later reads slower.
     private static let turnSpan = TimeSpan.seconds(2)
-    /// The most registrations. While further ones are refused, fills are reported to all nodes.
+    /// The maximum number of registrations. While it is exceeded, fills are reported to all nodes.
     private static let entriesMax = 131_072
-    /// The most turns whose deadline is enforced.
+    /// The maximum number of turns whose deadline is enforced.
     private static let turnsMax = 4_096
     private static let fillSlots: UInt64 = 4_096
 
     private unowned let service: RedisService
-    /// By the token of the key, so that the memory does not depend on the length of keys.
+    /// The registrations, indexed by the key's token so that their memory does not depend on the length of keys.
     private var entries: [UInt64: [Entry]] = [:]
     private var entryCount = 0
     private var overflowsUntil = Instant.start
@@ -99,7 +99,8 @@ final class WaiterRegistry {
         }
     }
 
-    /// Wakes nodes in the order of their clients, up to the first that is likely to respond at once. Returns them.
+    /// Wakes nodes in the order in which their clients began to wait, up to the first node that is likely to respond
+    /// promptly. Returns the woken nodes.
     @discardableResult
     private func wakeLongestWaiter(for name: ObjectName) -> [NodeID] {
         let token = name.token.rawValue
@@ -130,7 +131,7 @@ final class WaiterRegistry {
         self.turns[token]?.deadline = self.service.host.instant.advanced(by: Self.turnSpan)
     }
 
-    /// Passes the turn on where a node has not responded in time.
+    /// Passes the turn to the next node for each key whose woken node has not responded in time.
     func onTick(at now: Instant) {
         guard !self.turns.isEmpty else { return }
         for (token, turn) in self.turns.filter({ now >= $0.value.deadline }).sorted(by: { $0.key < $1.key }) {

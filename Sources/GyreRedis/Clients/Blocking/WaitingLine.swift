@@ -5,7 +5,7 @@ struct WaitingLine {
     private(set) var clients: [BlockedClient] = []
     /// The clients that have looked and found nothing.
     private var waited: [BlockedClient] = []
-    /// Those of them that may be announced to other nodes.
+    /// The clients in `waited` that may be announced to other nodes.
     private var announceable: [BlockedClient] = []
     /// All clients with a lower serial number have been woken during their current look.
     private var wokenEnd: UInt64 = 0
@@ -31,8 +31,8 @@ struct WaitingLine {
     /// How many of the clients before this one have looked and found nothing.
     func waitedCount(before client: BlockedClient) -> Int { self.waited.count(below: client.serial) }
 
-    /// Returns the first `count` clients, as far as they precede `client` and began to wait by `sinceMax`. It omits those
-    /// at the front that are already woken.
+    /// Returns those of the first `count` clients that precede `client` and began to wait no later than `sinceMax`.
+    /// Clients at the front that are already woken are omitted.
     mutating func selectToWake(_ count: Int, before client: BlockedClient?, sinceMax: UInt64) -> [BlockedClient] {
         let end = min(count, client.flatMap { self.clients.place(of: $0) } ?? self.clients.count)
         var start = min(end, self.clients.count(below: self.wokenEnd))
