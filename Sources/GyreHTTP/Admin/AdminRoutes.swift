@@ -9,19 +9,19 @@ import GyreServer
 import HTTPTypes
 import NIOCore
 
-/// What operators and their tools ask: the documents of the command line, figures, and whether the node is well. Sendable.
+/// The administrative endpoints: the JSON documents of the command line, metrics and health checks. Sendable.
 struct AdminRoutes: Sendable {
     let objects: ObjectRoutes
     let server: GyreServer
-    /// Asks the node and its peers as the command line does, over its own connections.
+    /// Queries the node and its peers over separate connections, as the command line does.
     let client: GyreClient
-    /// Asks this node alone, with all rights.
+    /// Queries only the local node, with all permissions.
     let internalClient: GyreClient
     let board: StatsSnapshot
     let exporter: PrometheusExporter?
     let gate: ConnectionGate
     private let gauges = ScrapeGauges()
-    /// Asked for at most twice a second, however many look at it.
+    /// The cached cluster status. It is gathered at most twice a second, regardless of the number of clients.
     private let status: Recent<Answer>
 
     init(
@@ -40,7 +40,7 @@ struct AdminRoutes: Sendable {
         }
     }
 
-    /// The paths without variables, but for `/v1/repair`.
+    /// Serves the paths that have no variable parts, except `/v1/repair`.
     func fixed(_ path: Route.Fixed, _ query: Query, for requester: Requester) async throws(Refusal) -> Answer {
         switch path {
         case .page: return StatusPage.answer
@@ -68,7 +68,7 @@ struct AdminRoutes: Sendable {
 
     // MARK: - Repair
 
-    /// `POST /v1/repair`: the same options as `gyre repair`, as JSON or in the query; the query wins.
+    /// `POST /v1/repair`. It takes the options of `gyre repair` in a JSON body or in the query, which has precedence.
     func startRepair(_ query: Query, _ body: ByteBuffer) async throws(Refusal) -> Answer {
         var options = RepairOptions()
         if body.readableBytes > 0 {
@@ -112,7 +112,7 @@ struct AdminRoutes: Sendable {
         } catch { throw Refusal(error) }
     }
 
-    /// `DELETE /v1/repair/ID`: what it repaired stays repaired.
+    /// `DELETE /v1/repair/ID`. Canceling a repair does not undo the work that it has done.
     func cancelRepair(_ id: String) async throws(Refusal) -> Answer {
         do throws(GyreError) {
             let progress = try await self.internalClient.cancelRepair(RepairID(text: id))
@@ -156,9 +156,9 @@ struct AdminRoutes: Sendable {
         }
     }
 
-    // MARK: - Health and figures
+    // MARK: - Health and metrics
 
-    /// Whether a balancer should send requests here: they would be served.
+    /// `/readyz`: tells a load balancer whether this node can serve requests.
     private var ready: Answer {
         get async {
             if self.server.isStopping { return Answer(.serviceUnavailable, "text/plain", "draining\n") }
@@ -177,11 +177,11 @@ struct AdminRoutes: Sendable {
 
     private func metrics(for requester: Requester) async throws(Refusal) -> Answer {
         guard let exporter = self.exporter else { throw .noRoute }
-        // A node that answers no more still has figures worth a look.
+        // The other metrics are still useful if the node does not respond.
         if let report = try? await self.report() { self.gauges.set(report, httpConnections: self.gate.count) }
         await self.server.setStorageGauges()
         var text = exporter.text
-        // Any user may scrape, but the names of buckets are for those who may list them.
+        // Any user may scrape, but per-bucket metrics are shown only to users who may list buckets.
         if case .denied = self.server.access.decision(for: requester, .everywhere(.list), key: nil, isDelete: false) {
             let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
             text = lines.filter { !$0.hasPrefix("gyre_bucket_") }.joined(separator: "\n")

@@ -3,11 +3,12 @@ import GyreMessages
 import GyreReports
 import HTTPTypes
 
-/// A question to all nodes, by its word behind `/v1/`, which is that of the command with the same document.
+/// A query to all nodes. The raw value is the path component after `/v1/`, and also the name of the command that prints
+/// the same document.
 enum Panel: String, CaseIterable {
     case usage, top, clients, jobs, settings, report
 
-    /// What the nodes are asked, and so what whoever asks here must be allowed.
+    /// The topic of the inquiry that is sent to the nodes. It determines the permission that the client needs.
     var topic: Inquiry.Topic {
         switch self {
         case .usage: .usage
@@ -20,13 +21,14 @@ enum Panel: String, CaseIterable {
     }
 }
 
-/// The answers to the daily questions. All who may ask get the same one, so that more pages cost the cluster nothing. Sendable.
+/// Serves the panels of the status page. All authorized clients share one cached response, so additional open pages put
+/// no load on the cluster. Sendable.
 struct PanelRoutes: Sendable {
     private static let ageMax = Duration.seconds(2)
-    /// How long a node that hangs holds up the answers of the others.
+    /// The longest time that an unresponsive node can delay a response.
     private static let timeout = Duration.seconds(3)
 
-    /// Also for the buckets of the key browser.
+    /// The key browser also uses this for its list of buckets.
     let usage: Recent<UsageSummary>
     private let top: Recent<Answer>
     private let clients: Recent<Answer>
@@ -34,7 +36,7 @@ struct PanelRoutes: Sendable {
     private let settings: Recent<Answer>
     private let report: Recent<Answer>
 
-    /// - Parameter client: has all rights.
+    /// - Parameter client: A client with all permissions.
     init(_ client: GyreClient) {
         func recent(_ json: @escaping @Sendable () async throws(GyreError) -> JSONText) -> Recent<Answer> {
             Recent(ageMax: Self.ageMax) { () async throws(GyreError) in Answer(confidential: try await json()) }

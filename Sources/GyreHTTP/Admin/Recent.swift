@@ -1,8 +1,8 @@
 import GyreClient
 
-/// What the cluster was asked, kept for a while: however many look at it, it is asked once at a time and once in `ageMax`.
+/// Caches the result of a cluster query for `ageMax`. Concurrent callers share one query.
 ///
-/// A failure is kept as well, so that a cluster in trouble is not asked more often than one that is well.
+/// Failures are cached too, so that an unhealthy cluster is not queried more often than a healthy one.
 actor Recent<Value: Sendable> {
     private let ageMax: Duration
     private let gather: @Sendable () async throws(GyreError) -> Value
@@ -15,7 +15,7 @@ actor Recent<Value: Sendable> {
         self.gather = gather
     }
 
-    /// What came at most `ageMax` ago.
+    /// Returns the cached result, or runs the query if there is no result newer than `ageMax`.
     func value() async throws(Refusal) -> Value {
         let isOld = self.ended.map { ContinuousClock.now - $0 >= self.ageMax } ?? false
         let asking = (isOld ? nil : self.asking) ?? self.ask()

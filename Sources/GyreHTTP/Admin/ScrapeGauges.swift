@@ -6,7 +6,8 @@ import GyreMessages
 import GyreReports
 import Synchronization
 
-/// Gauges that are set when somebody scrapes, because nobody needs them otherwise. Sendable: locked.
+/// Gauges that are updated only when `/metrics` is scraped, because nothing else reads them. Sendable: a lock protects
+/// the state.
 final class ScrapeGauges: Sendable {
     private let state = Mutex(State())
 
@@ -15,7 +16,7 @@ final class ScrapeGauges: Sendable {
         var targets: Set<String> = []
     }
 
-    /// Takes in what the node says of itself and its cluster.
+    /// Updates the gauges from the node's status report.
     func set(_ report: StatusReport, httpConnections: Int) {
         var names: [NodeID: String] = [:]
         for member in report.members { names[member.record.node] = member.record.name }
@@ -40,7 +41,7 @@ final class ScrapeGauges: Sendable {
             Self.set(&state, "gyre_keys", Double(report.keys))
             Self.set(&state, "gyre_disk_bytes", Double(report.diskBytes))
             let backlogs = report.hints.map { (names[$0.target] ?? $0.target.description, $0) }
-            // A node for which nothing is kept any more has to fall to zero instead of standing still.
+            // Reset the gauges of targets that have no hints left. They would otherwise keep their last values.
             for target in state.targets.subtracting(backlogs.map(\.0)) { Self.setBacklog(&state, target, nil) }
             for (name, backlog) in backlogs { Self.setBacklog(&state, name, backlog) }
             state.targets.formUnion(backlogs.map(\.0))

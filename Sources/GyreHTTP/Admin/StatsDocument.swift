@@ -2,7 +2,7 @@ import GyreBase
 import GyreReports
 import GyreServer
 
-/// The seconds of a node as JSON, for `/stats` and the charts of the status page.
+/// A node's per-second statistics as JSON, for `/stats` and the charts of the status page.
 enum StatsDocument {
     /// The last `count` seconds, oldest first.
     static func text(_ samples: [StatsSample], last count: Int, of node: NodeID) -> JSONText {

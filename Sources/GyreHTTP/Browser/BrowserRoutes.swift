@@ -8,19 +8,22 @@ import GyreServer
 import HTTPTypes
 import NIOCore
 
-/// What the key browser of the status page asks: what its user may do, and buckets, keys and values in parts of bounded size. Sendable.
+/// The endpoints of the status page's key browser. They return the user's permissions, and buckets, keys and values in
+/// pages of bounded size. Sendable.
 struct BrowserRoutes: Sendable {
-    /// Keys of a page, unless the request says otherwise.
+    /// The default number of keys on a page.
     private static let pageKeys = 100
     private static let pageKeysMax = 1_000
-    /// A person waits longer than a program, and may open the largest key there is.
+    /// This timeout is long because an interactive user waits longer than a program, and may open a key of the maximum
+    /// size.
     private static let timeout = TimeSpan.seconds(10)
 
     let buckets: BucketRoutes
     let panels: PanelRoutes
     let users: AccessSnapshot
 
-    /// `/v1/me`: so that a page need not ask for what would be refused, and logged as refused.
+    /// `/v1/me`: the user's permissions. The page uses them to avoid requests that would be denied and logged as
+    /// denials.
     func me(_ requester: Requester) -> Answer {
         let needs =
             Panel.allCases.map { ($0.rawValue, HTTPUse(.panel($0), .get, listsKeys: false).need) }
@@ -33,7 +36,8 @@ struct BrowserRoutes: Sendable {
             ]))
     }
 
-    /// `/v1/buckets`: those with keys that the user may list, and those that its grants name. No key is read for it.
+    /// `/v1/buckets`: the non-empty buckets that the user may list, and the buckets named in the user's grants. This
+    /// reads no keys.
     func names(_ requester: Requester) async -> Answer {
         func mayList(_ name: BucketName) -> Bool { self.users.allows(.bucket(.list, name.bytes), to: requester) }
         let usage = try? await self.panels.usage.value()
@@ -70,7 +74,7 @@ struct BrowserRoutes: Sendable {
             ]))
     }
 
-    /// `/v1/key?bucket=B&key=K`; a key that is not there has no siblings.
+    /// `/v1/key?bucket=B&key=K`. A key that does not exist is shown with an empty list of siblings.
     func key(_ name: ObjectName, _ query: Query) async throws(Refusal) -> Answer {
         let from = try query.integer("from", in: 0...Int(Int32.max)) ?? 0
         let get = GetRequest(name: name, reads: try query.size("r"))

@@ -6,25 +6,25 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// What a key holds, for people: of any type and size, in a document of bounded length. Pure value.
+/// Describes the value of a key, of any type and size, in a JSON document of bounded length for display. Pure value.
 struct KeyDocument {
-    /// About how many bytes of values a document shows; siblings share them.
+    /// The approximate limit on the value bytes in a document. All siblings share this limit.
     static let shownBytesMax = 256 << 10
-    /// Bytes that are shown of a string.
+    /// The maximum number of bytes shown for a string.
     static let stringBytesMax = 64 << 10
-    /// Bytes that are shown of a member, a field or an element, and of all fields of a stream's entry.
+    /// The maximum number of bytes shown for a member, a field or an element, or for all fields of one stream entry.
     static let memberBytesMax = 16 << 10
-    /// Members that are shown of a collection, and fields of a stream's entry.
+    /// The maximum number of members shown for a collection, and of fields shown for a stream entry.
     static let membersMax = 100
 
     let name: ObjectName
-    /// What a get has shown.
+    /// The siblings that the read returned.
     let siblings: Siblings
-    /// The place of the first member that is shown.
+    /// The position of the first member to show.
     let from: Int
     /// Milliseconds since 1970.
     let now: UInt64
-    /// Whether nothing is left out, for programs.
+    /// Whether to disable the size limits, for programs that need the complete value.
     var isWhole = false
     /// The members of the only sibling, if they are already decoded. That sibling may then be the tail of a journal.
     var collection: Collection?
@@ -39,7 +39,7 @@ struct KeyDocument {
     var json: JSONText {
         get throws(Refusal) {
             let versions = self.siblings.versions
-            // Whoever reads a counter or a collection gets its siblings as one value.
+            // A read of a counter or a collection returns its siblings merged into one value.
             let latest = versions.count > 1 ? versions.max { ($0.time, $0.dot) < ($1.time, $1.dot) } : nil
             let merges = latest.map { $0.isCounter || $0.collectionKind != nil } ?? false
             let merged = merges ? self.siblings.showingLatest().versions.first : nil
@@ -55,7 +55,7 @@ struct KeyDocument {
         }
     }
 
-    /// Nil for a version that stands for nothing: a delete, or a collection without members.
+    /// Returns nil for a version that has no value: a delete marker or an empty collection.
     private func json(_ version: Version, room: Int) throws(Refusal) -> JSONText? {
         guard !version.metadata.isEnding else { return nil }
         let type = version.collectionKind.map { StoredCollection.Kind($0).rawValue } ?? "string"
@@ -82,7 +82,8 @@ struct KeyDocument {
         return .object(fields + value.of("value", beginning, wholeBytes: string.count))
     }
 
-    /// The value of a journal is no measure of its size, because it may be a tail or contain obsolete entries.
+    /// The logical size of the value. The stored length of a journal differs from it, because the journal may be only a
+    /// tail or may contain obsolete entries.
     private func bytes(of version: Version) -> Int {
         if let string = self.string { return string.count }
         guard version.journal != nil, let all = self.collection else { return version.value.readableBytes }
@@ -91,7 +92,7 @@ struct KeyDocument {
 
     private func ttl(_ end: UInt64?) -> JSONText { end.map { .unsigned($0 - min($0, self.now)) } ?? .null }
 
-    /// A run of members, in the order in which Redis clients get them.
+    /// A page of members, in the order in which Redis clients receive them.
     private func members(of all: Collection, room: Int) -> [(String, JSONText)] {
         var texts = Excerpts(bytesMax: min(room / 2, self.limit(Self.memberBytesMax)))
         var shown = JSONList()
@@ -152,24 +153,26 @@ struct KeyDocument {
     }
 }
 
-/// Makes fields of the beginnings of byte strings, and counts what they show.
+/// Builds JSON fields from truncated byte strings, and counts the bytes shown.
 private struct Excerpts {
-    /// About what a field takes in a document besides its bytes.
+    /// The approximate overhead of a field in the document, in addition to its value.
     private static let fieldBytes = 16
 
-    /// Of each string.
+    /// The maximum number of bytes shown for each string.
     let bytesMax: Int
     private(set) var shownBytes = 0
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// The field `name`, and for bytes that were cut `name_bytes` with their whole length. That is `wholeBytes` if
-    /// `bytes` are only the beginning, which must then be longer than `bytesMax`.
+    /// Returns the field `name`. If the value is truncated, also returns the field `name_bytes` with its full length.
+    ///
+    /// If `bytes` is only a prefix of the value, pass the full length as `wholeBytes`. The prefix must then be longer
+    /// than `bytesMax`.
     mutating func of(_ name: String, _ bytes: ByteBuffer, wholeBytes: Int? = nil) -> [(String, JSONText)] {
         let all = bytes.readableBytesView
         self.shownBytes += min(all.count, self.bytesMax) + Self.fieldBytes
         guard all.count > self.bytesMax else { return [JSONText.field(name, bytes)] }
-        // A character that is cut in two would make a text look binary.
+        // Cut at a character boundary, because invalid UTF-8 would make the text look binary.
         var end = all.startIndex + self.bytesMax
         for _ in 0..<3 where end > all.startIndex && UTF8.isContinuation(all[end]) { end -= 1 }
         return [

@@ -13,7 +13,7 @@ import Synchronization
 ///
 /// Large records are encoded on a separate thread, because the threads of the HTTP handlers also answer `/healthz`.
 final class FeedEncoder: Sendable {
-    /// Equal for changes that have the same JSON.
+    /// Identifies a change. Changes with equal identities have the same JSON.
     private struct Identity: Hashable {
         let name: ObjectName
         let recordHash: UInt64
@@ -34,16 +34,16 @@ final class FeedEncoder: Sendable {
 
     /// A larger record is encoded on `queue`, and only once for all readers that have it at the same time.
     private static let inlineBytesMax = 4 << 10
-    /// One read may be in flight for each such part of `--memory`, which is half of the largest value.
+    /// One read may be in flight for every this many bytes of `--memory`. This is half the size of the largest value.
     private static let bytesPerRead = 16 << 20
     /// How long a read waits for room before it fails as overloaded.
     private static let waitMax = Duration.seconds(30)
 
     private let nodeMemory: MemoryBudget
-    /// The events that readers have not received yet.
+    /// The memory budget for events that readers have not received yet.
     private let events: MemoryBudget
     private let reads: AsyncSemaphore
-    /// It has a thread of its own, so that a long encoding delays no other request.
+    /// Large records are encoded on this separate thread, so that they do not delay other requests.
     private let queue = DispatchQueue(label: "gyre-feed")
     private let shared = Mutex<[Identity: Shared]>([:])
 
@@ -53,7 +53,8 @@ final class FeedEncoder: Sendable {
         self.reads = AsyncSemaphore(count: min(256, max(4, memory.most / Self.bytesPerRead)))
     }
 
-    /// Encodes what `fetch` returns. If there is no room, a read ahead is dropped, and any other read waits.
+    /// Encodes the change that `fetch` returns. If the budget is full, a read-ahead is dropped, and any other read
+    /// waits.
     func read(
         isAhead: Bool, _ fetch: () async throws(GyreError) -> KeyChange
     ) async throws(GyreError) -> FeedRead<EncodedChange> {
@@ -65,7 +66,7 @@ final class FeedEncoder: Sendable {
                 guard ContinuousClock.now < deadline, !Task.isCancelled else {
                     throw GyreError(Failure.overloaded, isRead: true)
                 }
-                // The loop notices a cancellation.
+                // The next iteration checks for cancellation.
                 try? await Task.sleep(for: .milliseconds(20))
             } while !self.hasRoom(for: read.bytes, isAhead: false)
         }
@@ -93,14 +94,15 @@ final class FeedEncoder: Sendable {
             if let known = shared[identity]?.change { return known }
             guard self.hasRoom(for: bytes, isAhead: isAhead) else { return nil }
             let encoded = EncodedChange(change, on: self.queue, countingIn: budgets)
-            // Removing the dropped events only when the table is full takes constant time for each event.
+            // Dropped events are removed only when the table is full, which takes amortized constant time per event.
             if shared.count == shared.capacity { shared = shared.filter { $0.value.change != nil } }
             shared[identity] = Shared(change: encoded)
             return encoded
         }
     }
 
-    /// Reads ahead use only half of the share. While no more is in use, an event of any size is admitted.
+    /// Read-ahead may use only half of the budget. While at most half is in use, any other read is admitted regardless
+    /// of its size.
     private func hasRoom(for bytes: Int, isAhead: Bool) -> Bool {
         let used = self.events.used
         if isAhead { return used + bytes <= self.events.most / 2 }

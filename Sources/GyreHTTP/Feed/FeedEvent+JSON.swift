@@ -4,10 +4,10 @@ package import GyreReports
 import NIOCore
 
 extension FeedEvent {
-    /// What has happened, for people and programs.
+    /// The name of the event.
     package var word: String { self.kind.word }
 
-    /// For programs; a key is shown as by `/v1/key`, but whole.
+    /// The event as JSON. A key has the same form as in `/v1/key`, but is not truncated.
     package var json: JSONText {
         .object([("event", .text(self.word))] + self.kind.fields + [("token", .text(self.token))])
     }

@@ -11,7 +11,7 @@ struct FeedEventWriter {
 
     /// Writes the same document as `FeedEvent.json`, whose fields other readers may share.
     mutating func write(_ event: FeedFollower<EncodedChange>.Event, to out: inout any ResponseBodyWriter) async throws {
-        // The event holds the memory that is counted for its fields.
+        // Keep the event alive, because its fields count in the memory budget only while it exists.
         defer { withExtendedLifetime(event) {} }
         let word: String
         var fields = EncodedJSON()

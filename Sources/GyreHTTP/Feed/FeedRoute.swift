@@ -18,7 +18,7 @@ struct FeedRoute: Sendable {
     func answer(
         _ bucket: BucketName?, _ query: Query, _ request: Request, for requester: Requester, _ channel: any Channel
     ) async throws(Refusal) -> Answer {
-        // A browser that connects again asks for the same address, and names the last event.
+        // A reconnecting browser requests the original URL again, so `Last-Event-ID` has precedence over `from`.
         let given = try query.text("from")
         let token = HTTPField.Name("Last-Event-ID").flatMap { request.headers[$0] } ?? given
         let prefix = try BucketRoutes.prefix(query)

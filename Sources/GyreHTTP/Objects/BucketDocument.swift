@@ -3,7 +3,7 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// Bucket properties in Riak's words, as JSON.
+/// Converts bucket properties to and from Riak's JSON format.
 enum BucketDocument {
     /// `{"props":{…}}` of one bucket.
     static func text(_ record: BucketRecord, _ report: BucketReport) -> JSONText {
@@ -39,8 +39,8 @@ enum BucketDocument {
         ])
     }
 
-    /// What `{"props":{…}}` changes in the bucket that `report` shows.
-    /// - Throws: 400 for anything else, and for properties that do not exist.
+    /// Parses `{"props":{…}}` into changes to the bucket that `report` describes.
+    /// - Throws: 400 for a malformed document or an unknown property.
     static func changes(in document: ByteBuffer, _ report: BucketReport) throws(Refusal) -> [BucketChange] {
         guard let fields = JSONFields(props: document) else {
             throw .badRequest("the body must be {\"props\":{…}}, with at most \(JSONFields.countMax) properties")
@@ -66,7 +66,7 @@ enum BucketDocument {
         return changes
     }
 
-    /// Obeys `dw` or `rw`, which are not stored, by raising the bucket's W or both its R and W.
+    /// Applies `dw` or `rw`, which are not stored. `dw` raises the bucket's W, and `rw` raises both R and W.
     private static func raiseQuorums(
         in changes: inout [BucketChange], to minimum: QuorumSize, includingReads: Bool, isSentBack: Bool,
         _ report: BucketReport
@@ -146,7 +146,7 @@ enum BucketDocument {
         }
     }
 
-    /// All properties given back to the cluster's defaults.
+    /// The changes that reset all properties to the cluster's defaults.
     static let reset: [BucketChange] = [
         .reads(.standard), .writes(.standard), .primaryReads(.standard), .primaryWrites(.standard), .siblings(nil),
         .timeToLive(nil), .sloppy(nil), .home(nil),
@@ -154,7 +154,7 @@ enum BucketDocument {
 }
 
 extension BucketRecord {
-    /// Whether a get of the bucket shows one value only.
+    /// Whether a read in this bucket returns only the latest value (last-write-wins).
     var showsLatestOnly: Bool {
         (self.properties.siblings ?? .standard(of: self.name.bytes)) == .lastWriteWins
     }

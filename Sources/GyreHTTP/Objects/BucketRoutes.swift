@@ -5,9 +5,9 @@ import HTTPTypes
 import HummingbirdCore
 import NIOCore
 
-/// What is done with buckets: their properties, their keys, their names. Sendable.
+/// The endpoints for bucket properties, key listings and bucket listings. Sendable.
 struct BucketRoutes: Sendable {
-    /// Leaves those keys of a bucket that the client may see.
+    /// Returns the keys that the client is allowed to see.
     typealias Filter = @Sendable (_ keys: [ByteBuffer], _ bucket: ByteBuffer) -> [ByteBuffer]
 
     let objects: ObjectRoutes
@@ -35,7 +35,7 @@ struct BucketRoutes: Sendable {
         return Answer(.noContent)
     }
 
-    /// `GET /buckets/B/keys`, and the same behind the bucket's properties.
+    /// `GET /buckets/B/keys`. With `withProperties`, the bucket's properties precede the keys.
     func keys(
         of bucket: BucketName, _ query: Query, _ visible: @escaping Filter, withProperties: Bool = false
     ) async throws(Refusal) -> Answer {
@@ -67,8 +67,10 @@ struct BucketRoutes: Sendable {
         }
     }
 
-    /// The names as they come, a page at a time, so that a listing of any length needs the memory of a page. The first page is
-    /// waited for, because a status can only be sent before it; when a later one fails, the answer ends unfinished.
+    /// Streams a listing page by page, so that it needs memory for only one page.
+    ///
+    /// The first page is fetched before the response starts, so that a failure can still set the HTTP status. If a
+    /// later page fails, the response is cut short.
     private func listing(
         _ first: ListRequest, _ word: String, isStream: Bool, _ query: Query,
         behind document: ByteBuffer = ByteBuffer(),
@@ -95,7 +97,7 @@ struct BucketRoutes: Sendable {
         return answer
     }
 
-    /// What the keys of a listing have to begin with.
+    /// The `prefix` parameter, which restricts a listing to the keys that begin with it.
     static func prefix(_ query: Query) throws(Refusal) -> ByteBuffer {
         let prefix = query.bytes("prefix") ?? ByteBuffer()
         guard prefix.readableBytes <= ObjectName.keyBytesMax else {
@@ -111,7 +113,7 @@ struct BucketRoutes: Sendable {
         return names
     }
 
-    /// A page may have to look at many keys of other buckets.
+    /// This timeout is long because one page may have to scan many keys of other buckets.
     private var listTimeout: TimeSpan { .seconds(10) }
 
     private static func escapes(_ query: Query) throws(Refusal) -> Bool {

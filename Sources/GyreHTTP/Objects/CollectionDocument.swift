@@ -4,21 +4,21 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// What a document of Riak's clients changes in a set or a map. Pure value.
+/// Parses a Riak client's JSON update of a set or a map. Pure value.
 struct CollectionDocument {
-    /// The whole document, or what it says of one field.
+    /// The whole document, or the part of it that updates one field.
     private struct Document {
         var text: String?
         var number: Int64?
         var added: [String] = []
         var removed: [String] = []
-        /// By their names.
+        /// The updates of nested fields, sorted by name.
         var updated: [(name: String, value: Document)] = []
         var context: String?
 
         private struct Misfit: Error {}
 
-        /// Of fields with one name the first counts, and one that is null is not there.
+        /// If several fields have the same name, the first is used. A null field is treated as absent.
         init(_ value: JSONText, depth: Int) throws {
             switch value {
             case .text(let text): self.text = text
@@ -40,7 +40,7 @@ struct CollectionDocument {
             func number(_ value: JSONText) throws -> Int64 {
                 if case .integer(let number) = value { number } else { throw Misfit() }
             }
-            // One name, or several.
+            // Reads a field that contains either one name or a list of names.
             func names(_ name: String) throws -> [String] {
                 try field(name) { if case .list(let all) = $0 { try all.map(text) } else { [try text($0)] } } ?? []
             }
@@ -64,7 +64,7 @@ struct CollectionDocument {
         }
     }
 
-    /// What the document asks for. Removals come first, as in Riak, and remove at most what the client had seen.
+    /// The requested change. As in Riak, removals are applied first, and affect only what the client has seen.
     private(set) var change: CollectionChange
     private let type: DataType
     private var bytes = 0
@@ -89,7 +89,7 @@ struct CollectionDocument {
 
     /// Adds the edit that `make` builds for the member with that name.
     private mutating func note(_ name: String, _ make: (ByteBuffer) -> MemberEdit) throws(Refusal) {
-        // Paths make more of a document than it has.
+        // Each name includes its full path, so the edits can be larger than the document.
         self.bytes += name.utf8.count + MemberEdit.overheadBytes
         guard self.bytes <= Collection.bytesMax else { throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax))) }
         self.change.edits.append(make(ByteBuffer(string: name)))
@@ -136,7 +136,7 @@ struct CollectionDocument {
         }
     }
 
-    /// What a field of the map at `path` is, and its name in the hash.
+    /// Returns the type of a field of the map at `path`, and the field's name in the underlying hash.
     private static func field(_ name: String, at path: String) throws(Refusal) -> (MapField, String) {
         guard let field = MapField(name: name) else {
             throw .badRequest(

@@ -8,9 +8,9 @@ import GyreServer
 import HTTPTypes
 import NIOCore
 
-/// Sets and maps as Riak has them: the sets and hashes of Redis clients.
+/// Riak's sets and maps. They are stored as the sets and hashes that Redis clients use.
 extension ObjectRoutes {
-    /// `GET`: what it holds.
+    /// `GET`: returns the contents of the set or map.
     func show(_ type: DataType, _ request: ObjectRequest) async throws(Refusal) -> Answer {
         var key = try await self.readKey(request)
         let all = try Refusal.on { () throws(KeyError) in try key.collection(type.kind) }
@@ -20,7 +20,7 @@ extension ObjectRoutes {
         return self.document(type, MemberListing(all, at: key.now), key.context, request)
     }
 
-    /// `POST`: adds and removes what the document says, as one change.
+    /// `POST`: applies the additions and removals in the document as one change.
     func change(_ type: DataType, _ body: ByteBuffer, _ request: ObjectRequest) async throws(Refusal) -> Answer {
         var change = try CollectionDocument(type, body, of: request.name).change
         change.returnsMembers = request.returnsBody
@@ -76,7 +76,7 @@ extension DataType {
 }
 
 extension Refusal {
-    /// Words what a key refuses as the Swift client does.
+    /// Runs `body`, and converts a `KeyError` to a refusal with the same message that the Swift client reports.
     static func on<Value>(_ body: () throws(KeyError) -> Value) throws(Refusal) -> Value {
         do { return try body() } catch { throw Refusal(Failure(error)) }
     }

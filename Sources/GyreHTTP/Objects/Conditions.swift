@@ -2,15 +2,15 @@ import GyreBase
 import GyreCausality
 import HTTPTypes
 
-/// The conditions of a request, and whether they hold (RFC 9110 §13). Pure value.
+/// Parses and evaluates the preconditions of a request (RFC 9110 §13). Pure value.
 struct Conditions {
-    /// What follows from them.
+    /// The result of evaluating the preconditions.
     enum Verdict {
-        /// The request is to be done.
+        /// The request proceeds.
         case pass
-        /// 304: the client has what a read would answer.
+        /// 304: the client already has the current representation.
         case notModified
-        /// 412.
+        /// 412: a precondition failed.
         case fail
     }
 
@@ -23,8 +23,8 @@ struct Conditions {
     /// The context in `X-Riak-If-Not-Modified`, which applies only to writes.
     private let ifNotModified: VersionVector?
 
-    /// Reads the headers.
-    /// - Throws: 400 for tags that are none. A date that cannot be read is no condition (RFC 9110 §13.1.3, §13.1.4).
+    /// Parses the conditional headers. An invalid date is ignored, as RFC 9110 §13.1.3 and §13.1.4 require.
+    /// - Throws: 400 for a malformed entity tag.
     init(_ fields: HTTPFields, of name: ObjectName) throws(Refusal) {
         self.ifMatch = try fields[.ifMatch].map(TagCondition.init)
         self.ifNoneMatch = try fields[.ifNoneMatch].map(TagCondition.init)
@@ -37,20 +37,20 @@ struct Conditions {
         self.ifNotModified = try ObjectRequest.seen(fields[.ifNotModified], of: name, in: "X-Riak-If-Not-Modified")
     }
 
-    /// Whether there is one that a write has to keep.
+    /// Whether the request has a precondition that applies to writes.
     var bindWrites: Bool { self.ifNoneMatch != nil || self.requireUnchanged }
 
-    /// Whether a write is only to create what is not there.
+    /// Whether the only precondition is that the key does not exist.
     var areOnlyAbsence: Bool { self.ifNoneMatch == .any && !self.requireUnchanged }
 
     private var requireUnchanged: Bool {
         self.ifMatch != nil || self.ifUnmodifiedSince != nil || self.ifNotModified != nil
     }
 
-    /// Whether the client says what it has by naming it, not by a date or with `*`.
+    /// Whether the client identifies its cached copy by entity tag, rather than by date or with `*`.
     var nameTags: Bool { if case .tags? = self.ifNoneMatch { true } else { false } }
 
-    /// Refuses a write unless all conditions hold for what was read under its lock.
+    /// Refuses a write unless all preconditions hold for the siblings that were read under its lock.
     func checkWrite(over siblings: Siblings, at now: WallTime) throws(Refusal) {
         guard self.verdict(on: siblings.versions, at: now) == .pass else { throw .precondition }
         guard let context = self.ifNotModified else { return }
@@ -58,11 +58,11 @@ struct Conditions {
         guard context == siblings.context, !siblings.versions.isEmpty else { throw .modified }
     }
 
-    /// Judges them in the order of RFC 9110 §13.2.2.
+    /// Evaluates the preconditions in the order of RFC 9110 §13.2.2.
     /// - Parameters:
-    ///   - versions: what the key shows, all siblings; or the one that the request names by its vtag.
-    ///   - now: what `Last-Modified` is at most (`ObjectAnswer.lastModified`).
-    ///   - answer: the tag of what a read would answer; nil for a write.
+    ///   - versions: All siblings of the key, or the one that the request selects by vtag.
+    ///   - now: The upper bound of `Last-Modified` (see `ObjectAnswer.lastModified`).
+    ///   - answer: The entity tag of the response to a read, or nil for a write.
     func verdict(on versions: [Version], at now: WallTime, answer: String? = nil) -> Verdict {
         let tags = EntityTags(versions).map { [$0.list, $0.parts, $0.document] } ?? []
         let modified = versions.map(\.time.wall).max().map { min($0, now).milliseconds / 1_000 }

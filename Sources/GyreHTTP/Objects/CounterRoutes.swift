@@ -7,9 +7,9 @@ import GyreServer
 import HTTPTypes
 import NIOCore
 
-/// Counters as Riak has them.
+/// Riak's counters.
 extension ObjectRoutes {
-    /// `GET`: the sum.
+    /// `GET`: returns the counter's value.
     func count(_ request: ObjectRequest) async throws(Refusal) -> Answer {
         let key = try await self.readKey(request)
         guard let sum = try Refusal.on({ () throws(KeyError) in try key.integer() }) else {
@@ -18,7 +18,7 @@ extension ObjectRoutes {
         return Self.document(sum)
     }
 
-    /// `POST`: adds what `{"increment":N}`, `{"decrement":N}` or a plain number says.
+    /// `POST`: changes the counter. The body is `{"increment":N}`, `{"decrement":N}` or a plain number.
     func add(_ body: ByteBuffer, to request: ObjectRequest) async throws(Refusal) -> Answer {
         let outcome = try await self.apply(.increment(by: try Self.change(in: body)), to: request, takesLock: false)
         guard case .incremented(let sum) = outcome else { throw Self.unexpectedResponse }

@@ -2,19 +2,19 @@ import GyreBase
 import GyreCausality
 import NIOCore
 
-/// The entity tags of what a key shows, without quotes; all are strong. Pure value.
+/// The entity tags of a key's versions, without quotes. All tags are strong. Pure value.
 ///
-/// The tag of one version is its vtag, `node-counter`, the name of the put that wrote it; no two versions of a key have the same. Siblings
-/// that are shown together have a tag for each form in which they are shown, so that a cache never takes one for the other.
+/// The tag of a single version is its vtag, `node-counter`. This is the dot of the put that wrote it, so it is unique
+/// within the key. A set of siblings has a different tag for each representation, so that a cache never confuses them.
 struct EntityTags {
-    /// The tag of the one version, or of the list of siblings.
+    /// The tag of a single version, or of the plain-text list of siblings.
     let list: String
-    /// The tag of the one version, or of the siblings as parts.
+    /// The tag of a single version, or of the multipart response with all siblings.
     let parts: String
     /// The tag of the JSON document with all siblings.
     var document: String { self.list + "-json" }
 
-    /// The tags of these; nil when there are none.
+    /// Returns nil if `versions` is empty.
     init?(_ versions: [Version]) {
         guard let first = versions.first else { return nil }
         if versions.count == 1 {
@@ -35,14 +35,14 @@ struct EntityTags {
 enum TagCondition: Equatable {
     /// `*`: anything that exists.
     case any
-    /// One of these, without quotes; the weak ones came as `W/"…"`.
+    /// A list of tags, without quotes. Weak tags are those that were sent as `W/"…"`.
     case tags([String], weak: [String])
 
-    /// Tags that are read at most.
+    /// The maximum number of tags in a header.
     static let tagsMax = 128
 
-    /// Reads a header.
-    /// - Throws: 400 for anything that is no list of quoted tags.
+    /// Parses a header value.
+    /// - Throws: 400 unless it is `*` or a list of quoted tags.
     init(_ text: String) throws(Refusal) {
         if text == "*" {
             self = .any
@@ -72,7 +72,8 @@ enum TagCondition: Equatable {
     private static let malformed = Refusal.badRequest(
         "an entity tag must be enclosed in double quotes", try: "send \"TAG\" or *")
 
-    /// Whether it names one of `tags`, which are strong; `isStrong` leaves out weak ones, as `If-Match` does (RFC 9110 §8.8.3.2).
+    /// Whether the condition matches any of `tags`, which are strong. With `isStrong`, the condition's weak tags are
+    /// ignored, as `If-Match` requires (RFC 9110 §8.8.3.2).
     func names(oneOf tags: [String], isStrong: Bool) -> Bool {
         switch self {
         case .any: !tags.isEmpty

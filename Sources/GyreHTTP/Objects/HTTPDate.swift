@@ -7,7 +7,7 @@ enum HTTPDate {
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ]
 
-    /// The text of a moment, to the second; nil when the system cannot say its date.
+    /// Formats a timestamp with a precision of one second. Returns nil if the system cannot convert it to a date.
     static func text(milliseconds: UInt64) -> String? {
         var seconds = time_t(clamping: milliseconds / 1_000)
         var parts = tm()
@@ -23,7 +23,7 @@ enum HTTPDate {
         return "\(day) \(padded(parts.tm_year + 1_900, 4)) \(time) GMT"
     }
 
-    /// Seconds since 1970; nil for anything that is of none of the three forms.
+    /// Parses a date into seconds since 1970. Returns nil if the text is not in one of the three formats.
     static func seconds(_ text: String) -> UInt64? {
         let words = text.split(separator: " ", omittingEmptySubsequences: false)
         if words.count == 6, words[0].count == 4, words[0].last == ",", words[5] == "GMT" {

@@ -1,9 +1,11 @@
 import GyreReports
 import NIOCore
 
-/// Writes names as JSON, page by page: one document `{"keys":[…]}` in the end, or one a page. Pure value.
+/// Encodes a listing as JSON page by page, either as a single `{"keys":[…]}` document or as one document per page. Pure
+/// value.
 struct ListingWriter: Sendable {
-    /// Names of buckets that are remembered, so that none is written twice; beyond, one may be.
+    /// The number of bucket names that are remembered to suppress duplicates. Beyond this limit, a name may be
+    /// repeated.
     private static let rememberedMax = 100_000
 
     private let word: String
@@ -14,10 +16,11 @@ struct ListingWriter: Sendable {
     private var remembered: Set<ByteBuffer> = []
 
     /// - Parameters:
-    ///   - word: `keys` or `buckets`; only buckets can come twice.
-    ///   - isStream: one document a page.
-    ///   - escapes: write names as they stand in a path, which keeps bytes that are no text.
-    ///   - document: a JSON object on one line that comes first, or into whose end the names go; empty for none.
+    ///   - word: `keys` or `buckets`. Only bucket names can arrive more than once.
+    ///   - isStream: Whether to write one document per page.
+    ///   - escapes: Whether to percent-encode names, which preserves bytes that are not valid UTF-8.
+    ///   - document: A one-line JSON object, or empty. A stream begins with this object. Otherwise the names are added
+    ///     to it as its last field.
     init(word: String, isStream: Bool, escapes: Bool, behind document: ByteBuffer) {
         self.word = word
         self.isStream = isStream
@@ -25,14 +28,14 @@ struct ListingWriter: Sendable {
         self.document = document
     }
 
-    /// What stands before the first page.
+    /// Returns the bytes that precede the first page.
     func begin() -> ByteBuffer {
         if self.isStream { return self.document }
         let fields = String(buffer: self.document).dropLast(2)
         return ByteBuffer(string: (fields.isEmpty ? "{" : fields + ",") + "\"\(self.word)\":[")
     }
 
-    /// One page; nil when nothing of it is left to be written.
+    /// Encodes one page. Returns nil if the page has no new names.
     mutating func part(_ page: [ByteBuffer]) -> ByteBuffer? {
         var names = page
         if self.word == "buckets" {
@@ -47,7 +50,7 @@ struct ListingWriter: Sendable {
         return ByteBuffer(string: (self.isFirst ? "" : ",") + texts)
     }
 
-    /// What stands behind the last page.
+    /// Returns the bytes that follow the last page.
     func end() -> ByteBuffer {
         guard self.isStream else { return ByteBuffer(string: "]}\n") }
         return ByteBuffer(string: self.isFirst ? "{\"\(self.word)\":[]}\n" : "")

@@ -2,11 +2,12 @@ import GyreCausality
 import GyreReports
 import NIOCore
 
-/// What a field of one of Riak's maps is, by the end of its name.
+/// The type of a field in a Riak map, which the suffix of its name determines.
 ///
-/// A map is a hash, so that all of it merges member by member. Its own registers and counters are the fields of their names without the ending.
-/// Everything else has its path as a name, with a zero before each part: `\0home_map\0town_register`, `\0tags_set\0red`. A flag is a set that
-/// has `on` or not, so enabling wins.
+/// A map is stored as a single hash, so that it merges member by member. Top-level registers and counters are hash
+/// fields, named without the suffix. Everything else is named by its path, with a zero byte before each component:
+/// `\0home_map\0town_register`, `\0tags_set\0red`. A flag is a set that contains `on` while enabled, so enabling wins
+/// over a concurrent disabling.
 enum MapField: String, CaseIterable {
     case register = "_register"
     case counter = "_counter"
@@ -23,14 +24,14 @@ enum MapField: String, CaseIterable {
     }
 }
 
-/// A hash as Riak's clients see it. Pure value.
+/// Presents a hash as a Riak map. Pure value.
 struct MapValue {
     private var plain: [(String, JSONText)] = []
-    /// By the bytes of their names, since texts that differ in those may be equal.
+    /// Keyed by the bytes of the name, because Swift strings with different bytes can compare equal.
     private var sets: [ByteBuffer: [String]] = [:]
     private var maps: [ByteBuffer: MapValue] = [:]
 
-    /// Takes in a field of the hash.
+    /// Adds one field of the hash to the map.
     mutating func add(_ key: ByteBuffer, _ value: ByteBuffer, isNumber: Bool) {
         let number = isNumber ? Counter.number(value) : nil
         let shown = number.map(JSONText.integer) ?? .text(String(buffer: value))
@@ -38,7 +39,7 @@ struct MapValue {
         self.plain.append((String(buffer: key) + (number == nil ? MapField.register : .counter).rawValue, shown))
     }
 
-    /// False for what is no path.
+    /// Returns false if `path` is not a valid path.
     private mutating func add(_ path: ByteBufferView, _ value: JSONText, depth: Int) -> Bool {
         guard path.first == 0, depth <= MapField.depthMax else { return false }
         let name = ByteBuffer(path.dropFirst().prefix { $0 != 0 })

@@ -1,6 +1,6 @@
-/// The choice between two forms of one thing by `Accept` (RFC 9110 §12.5.1).
+/// Content negotiation between two media types, based on `Accept` (RFC 9110 §12.5.1).
 enum MediaChoice {
-    /// Whether `accept` names `type`, and wants it no less than `other`, which is what clients get that do not care.
+    /// Whether `accept` asks for `type` and ranks it at least as high as `other`, which is the default type.
     static func prefers(_ type: String, to other: String, _ accept: String?) -> Bool {
         let ranges: [[String]] = Self.ranges(in: accept)
         let (wanted, usual) = (self.weight(of: type, in: ranges), self.weight(of: other, in: ranges))
@@ -23,7 +23,7 @@ enum MediaChoice {
         }
     }
 
-    /// What the range says that fits most closely: how much the type is wanted, and how closely the range names it.
+    /// Returns the quality and the specificity of the most specific media range that matches `type`.
     private static func weight(of type: String, in ranges: [[String]]) -> (quality: Double, detail: Int) {
         let forms = ["*/*", type.prefix { $0 != "/" } + "/*", type]
         var best = (quality: 0.0, detail: -1)

@@ -5,19 +5,19 @@ import HTTPTypes
 import NIOCore
 
 extension HTTPField.Name {
-    /// The causal context, as Riak calls it.
+    /// Riak's header for the causal context.
     static let vectorClock = Self.known("X-Riak-Vclock")
     /// The causal context that a key must still have for a write to take effect.
     static let ifNotModified = Self.known("X-Riak-If-Not-Modified")
     /// The trace that a request belongs to (W3C Trace Context).
     static let traceparent = Self.known("traceparent")
-    /// Says that a 404 is about a key that was deleted.
+    /// Marks a 404 for a key that was deleted.
     static let deleted = Self.known("X-Riak-Deleted")
-    /// What is left of two `Host` headers, as the library takes the first out.
+    /// Present only if a request has two `Host` headers, because the HTTP library removes the first.
     static let secondHost = Self.known("Host")
-    /// Where else to look (RFC 8288).
+    /// Links to related resources (RFC 8288).
     static let link = Self.known("Link")
-    /// What a user's metadata begins with, lower case.
+    /// The prefix of user metadata headers, in lower case.
     static let metadataPrefix = "x-riak-meta-"
 
     private static func known(_ text: String) -> HTTPField.Name {
@@ -27,18 +27,19 @@ extension HTTPField.Name {
 }
 
 extension HTTPField {
-    /// The context of a key.
+    /// Creates the header that carries the causal context of a key.
     init(vectorClock context: VersionVector, of name: ObjectName, isForRiak: Bool) {
         let token = ContextToken(context, of: name)
         self.init(name: .vectorClock, value: isForRiak ? token.base64 : token.text)
     }
 }
 
-/// How a key's values look in HTTP: one as a body, several as a list or as parts, or any number as JSON. Pure.
+/// Builds the HTTP response for a key's values. A single value is the body, and siblings are a list or a multipart
+/// body. Any number of values can also be returned as JSON. Pure.
 struct ObjectAnswer {
     let name: ObjectName
     let siblings: Siblings
-    /// What is shown: all siblings, or the one that the request names.
+    /// The versions to return: all siblings, or the one that the request selects by vtag.
     let versions: [Version]
     private let isWhole: Bool
     private let wantsParts: Bool
@@ -46,8 +47,8 @@ struct ObjectAnswer {
     private let contextIsForRiak: Bool
     private let now: WallTime
 
-    /// What `request` shows of `siblings` at `now`: the one with the tag `vtag`, or all of them. `contextIsForRiak` is what the node says
-    /// of contexts.
+    /// Prepares the response to `request` at time `now`. It contains the sibling with the tag `vtag`, or all siblings
+    /// if that is nil. `contextIsForRiak` is the node's setting for the encoding of causal contexts.
     init(
         _ request: ObjectRequest, _ siblings: Siblings, vtag: String? = nil, contextIsForRiak: Bool,
         at now: WallTime
@@ -62,7 +63,7 @@ struct ObjectAnswer {
         self.now = now
     }
 
-    /// Whether the client names the JSON document, and wants it no less than any other form of these versions.
+    /// Whether `accept` explicitly lists the JSON document and ranks it at least as high as every other representation.
     private static func prefersDocument(to versions: [Version], _ accept: String?) -> Bool {
         guard MediaChoice.names(SiblingsDocument.mediaType, accept) else { return false }
         let others =
@@ -77,15 +78,15 @@ struct ObjectAnswer {
     /// Whether the document would have the internal encoding of a collection, which a client might merge and write back.
     var hasWrongType: Bool { self.wantsDocument && self.versions.contains { $0.collectionKind != nil } }
 
-    /// The entity tag of what is shown, without quotes; nil when there is nothing.
+    /// The entity tag of the response, without quotes. Nil if there are no versions.
     var tag: String? {
         guard let tags = EntityTags(self.versions) else { return nil }
         if self.wantsDocument { return tags.document }
         return self.wantsParts ? tags.parts : tags.list
     }
 
-    /// What is shown, with the context of all siblings.
-    /// - Parameter boundary: what separates parts; must not occur in any value.
+    /// Builds the response with the selected versions and the causal context of all siblings.
+    /// - Parameter boundary: The multipart boundary. It must not occur in any value.
     func answer(boundary: String, status: HTTPResponse.Status = .ok) -> Answer {
         guard let first = self.versions.first else { return self.notFound }
         var answer: Answer
@@ -105,7 +106,8 @@ struct ObjectAnswer {
         return answer
     }
 
-    /// 404, with the context of what was deleted if there was anything. Siblings that are there and not shown are not covered.
+    /// The 404 response. It includes the causal context only for a tombstone, so that the context never covers siblings
+    /// that the client has not seen.
     var notFound: Answer {
         var answer = self.wantsDocument ? self.document(.notFound) : Answer(.notFound, "text/plain", "not found\n")
         self.addPolicy(to: &answer.fields)
@@ -115,9 +117,9 @@ struct ObjectAnswer {
         return answer
     }
 
-    /// 304.
-    /// - Parameter isNamed: the client named what it has by its tag. Only then has it seen all that the context covers, and a cache that
-    ///   takes the context over from here loses no sibling.
+    /// The 304 response.
+    /// - Parameter isNamed: Whether the client identified its copy by entity tag. Only then has it seen every version
+    ///   that the causal context covers, so that a cache can adopt the context without losing a sibling.
     func notModified(isNamed: Bool) -> Answer {
         var answer = Answer(.notModified)
         answer.fields[.eTag] = self.tag.map { "\"\($0)\"" }
@@ -154,8 +156,9 @@ struct ObjectAnswer {
         return answer
     }
 
-    /// What caches and browsers are told about a stored value: ask again before it is shown again, since anybody may have written
-    /// meanwhile; and whoever stored a page may not act here in the name of who opens it.
+    /// Adds the caching and security headers for a stored value. Caches must revalidate it, because it can be
+    /// overwritten at any time. Browsers must sandbox it, so that a stored page cannot send requests with the
+    /// permissions of the user who opens it.
     private func addPolicy(to fields: inout HTTPFields) {
         fields[.vary] = "Accept"
         // The context and the TTLs in the document can change while its entity tag stays the same.
@@ -169,13 +172,14 @@ struct ObjectAnswer {
         fields[.lastModified] = Self.lastModified(of: versions, at: self.now)
     }
 
-    /// When the latest of them was put. A date ahead of `now`, as another node may have it, is now (RFC 9110 §8.8.2.1).
+    /// The time of the latest write among `versions`. Another node's clock may be ahead, so the result is capped at
+    /// `now` (RFC 9110 §8.8.2.1).
     static func lastModified(of versions: [Version], at now: WallTime) -> String? {
         let latest = versions.map(\.time.wall).max().map { min($0, now) }
         return latest.flatMap { HTTPDate.text(milliseconds: $0.milliseconds) }
     }
 
-    /// The headers of one value. What another protocol stored and no header may contain is left out.
+    /// The headers of one value. Metadata that another protocol stored is omitted if it is not valid in a header.
     private func fields(of version: Version) -> HTTPFields {
         var fields = HTTPFields()
         fields[.contentType] = Self.contentType(of: version)

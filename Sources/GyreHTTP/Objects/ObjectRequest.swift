@@ -5,7 +5,7 @@ import GyreMessages
 import HTTPTypes
 import NIOCore
 
-/// A request about one key, taken apart and checked. Pure value.
+/// A parsed and validated request for one key. Pure value.
 struct ObjectRequest {
     let name: ObjectName
     var reads: QuorumSize
@@ -15,26 +15,26 @@ struct ObjectRequest {
     var writes: QuorumSize
     var primaryWrites: QuorumSize
     let returnsBody: Bool
-    /// Whether the document of a set or a map has its context.
+    /// Whether the document of a set or a map includes its causal context.
     let includesContext: Bool
     let vtag: String?
     let timeout: TimeSpan
-    /// What the writer has seen; nil when it does not say.
+    /// The causal context that the client sent, or nil if it sent none.
     let seen: VersionVector?
     let conditions: Conditions
     let accept: String?
-    /// Content type, encoding and user metadata of what is stored.
+    /// The content type, content encoding and user metadata to store.
     let metadata: VersionMetadata
 
-    /// Reads query and headers.
-    /// - Throws: 400 for what makes no sense, and for metadata above its limits.
+    /// Parses the query and the headers.
+    /// - Throws: 400 for invalid values, and for metadata that exceeds its limits.
     init(_ name: ObjectName, _ query: Query, _ fields: HTTPFields, _ limits: HTTPLimits) throws(Refusal) {
         self.name = name
         self.reads = try query.size("r")
         self.primaryReads = try query.size("pr")
         let isBasic = try query.flag("basic_quorum")
         self.absentReads = try query.flag("notfound_ok", standard: true) ? nil : isBasic ? .quorum : .all
-        // Every acknowledgement here is one of a disk, so that what Riak calls DW is W, and none of it is asked for by zero.
+        // Every acknowledgment follows a disk write, so Riak's DW is the same as W. `dw=0` sets no requirement.
         let durable = try query.size("dw")
         let writes = try query.size("w")
         self.writes = writes == .standard ? durable : writes
@@ -52,7 +52,7 @@ struct ObjectRequest {
         self.metadata = try Self.metadata(fields)
     }
 
-    /// What a context covers that stood in `place`.
+    /// Decodes a causal context. `place` names its header or field in the error message.
     static func seen(_ text: String?, of name: ObjectName, in place: String = "X-Riak-Vclock") throws(Refusal)
         -> VersionVector?
     {
@@ -63,8 +63,8 @@ struct ObjectRequest {
         }
     }
 
-    /// Under what name `Content-Encoding` is kept beside the user's metadata. None of that can be called so over HTTP, where a colon
-    /// ends a name.
+    /// The name under which `Content-Encoding` is stored among the user metadata. It cannot collide with metadata sent
+    /// over HTTP, because a header name cannot contain a colon.
     static let encodingField = ByteBuffer(string: ":content-encoding")
 
     private static func metadata(_ fields: HTTPFields) throws(Refusal) -> VersionMetadata {
@@ -92,7 +92,8 @@ struct ObjectRequest {
         }
     }
 
-    /// A header's value as it is stored. The library below puts U+FFFD where a header is not UTF-8, and nobody could tell later.
+    /// Converts a header value for storage. The HTTP library replaces invalid UTF-8 with U+FFFD, so that character is
+    /// refused to prevent silent corruption.
     private static func kept(_ value: String, _ name: String) throws(Refusal) -> ByteBuffer {
         guard !value.unicodeScalars.contains("\u{FFFD}") else {
             throw .badRequest(

@@ -7,7 +7,7 @@ import GyreServer
 import HTTPTypes
 import NIOCore
 
-/// What is done with keys: read, stored, deleted. Sendable; every request goes to the node through its local client.
+/// The endpoints that read, store and delete keys. Every request goes to the node through its local client. Sendable.
 struct ObjectRoutes: Sendable {
     let local: LocalClient
     let limits: HTTPLimits
@@ -21,7 +21,7 @@ struct ObjectRoutes: Sendable {
             safety.raiseQuorums(of: &request, in: bucket)
         }
         guard safety.requiresSync, head.method != .get, head.method != .head else { return request }
-        // The question fails only when the node is shutting down, and a refusal is right then too.
+        // This query fails only when the node is shutting down, in which case refusing is also correct.
         guard (try? await self.local.allNodesSync().get()) == true else {
             throw .badRequest(
                 "sync_on_write cannot be guaranteed, because not all nodes are known to sync every write; "
@@ -36,7 +36,7 @@ struct ObjectRoutes: Sendable {
         let siblings = try Self.siblings(in: try await self.get(request))
         let found = self.answer(request, siblings, vtag: request.vtag)
         guard !found.hasWrongType else { throw Refusal(Failure(KeyError.wrongType)) }
-        // Conditions are for what is there (RFC 9110 §13.2.1).
+        // Preconditions are ignored if the key does not exist (RFC 9110 §13.2.1).
         guard let tag = found.tag else { return found.notFound }
         switch request.conditions.verdict(on: found.versions, at: self.local.clusterTime, answer: tag) {
         case .pass: return found.answer(boundary: Self.makeBoundary())
@@ -46,7 +46,7 @@ struct ObjectRoutes: Sendable {
     }
 
     /// `PUT` and `POST`.
-    /// - Parameter location: where a key that was made up can be found; nil for a key that the client named.
+    /// - Parameter location: The URL path of a generated key, or nil if the client named the key.
     func store(
         _ request: ObjectRequest, _ value: ByteBuffer, ttl: TimeSpan?, location: String?
     ) async throws(Refusal) -> Answer {
@@ -91,7 +91,7 @@ struct ObjectRoutes: Sendable {
                 in: try await self.look(request, request.reads, lock: id, headOnly: !needsValues))
             if conditions.areOnlyAbsence, !read.versions.isEmpty { throw Refusal(Failure.exists) }
             try conditions.checkWrite(over: read, at: self.local.clusterTime)
-            // What was compared is what is replaced: a write in between stays beside this one instead of being lost.
+            // Replace only the versions that were compared, so that a concurrent write survives as a sibling.
             if request.seen == nil || conditions.areOnlyAbsence { put.seen = .given(read.context) }
             if showsOwnWrite, let bucket {
                 writtenValue = WrittenValue(put, after: read, in: bucket, at: self.local.clusterTime)
@@ -105,7 +105,8 @@ struct ObjectRoutes: Sendable {
         return (context, isOtherWrite ? nil : shown)
     }
 
-    /// `DELETE`. With a `type`, a key of another type is refused, because types share their buckets here and not in Riak.
+    /// `DELETE`. If `type` is given, a key of another type is refused, because Gyre, unlike Riak, stores all types in
+    /// the same buckets.
     func delete(_ request: ObjectRequest, type: DataType? = nil) async throws(Refusal) -> Answer {
         var seen = request.seen
         let id = self.local.makeRequestID()
@@ -150,8 +151,8 @@ struct ObjectRoutes: Sendable {
         do { return try GyreClient.bucket(in: response) } catch { throw Refusal(error) }
     }
 
-    /// What a get shows behind a put that succeeded; nil when it cannot say, does not know that put yet, or shows nothing any more.
-    /// None of this is a failure of the put, whose client must not be told that nothing was changed.
+    /// Reads the key after a successful put. Returns nil if the read fails, does not reflect the put yet, or finds no
+    /// value. None of these cases may fail the request, because the put has already taken effect.
     private func shown(_ request: ObjectRequest, after context: VersionVector) async -> Siblings? {
         guard let siblings = try? Self.siblings(in: await self.look(request, request.reads)),
             siblings.context.descends(from: context),
@@ -184,7 +185,7 @@ struct ObjectRoutes: Sendable {
         return try await self.ask(.get(get), request.timeout)
     }
 
-    /// What the response to a get shows. It has no versions if the key does not exist.
+    /// Extracts the siblings from the response to a get. The result has no versions if the key does not exist.
     private static func siblings(in response: ClientResponse) throws(Refusal) -> Siblings {
         switch response {
         case .found(let record):
@@ -197,7 +198,7 @@ struct ObjectRoutes: Sendable {
         }
     }
 
-    /// Has the executor apply an operation with the quorums of the request.
+    /// Sends an operation to the executor, with the quorums of the request.
     func apply(_ operation: KeyOperation, to request: ObjectRequest, takesLock: Bool) async throws(Refusal)
         -> KeyOutcome
     {
@@ -221,7 +222,7 @@ struct ObjectRoutes: Sendable {
         return context
     }
 
-    /// Asks the node; a failure becomes the refusal that fits.
+    /// Sends a request to the node, and converts a failure to the corresponding refusal.
     func ask(_ request: ClientRequest, _ timeout: TimeSpan) async throws(Refusal) -> ClientResponse {
         let response: ClientResponse
         do {
@@ -242,7 +243,7 @@ struct ObjectRoutes: Sendable {
         Refusal(.internalServerError, "failed", "the node sent an unexpected response")
     }
 
-    /// 128 random bits: no value contains them by accident, and nobody can know them in advance.
+    /// Returns 128 random bits, so that the boundary is unpredictable and does not occur in a value by accident.
     private static func makeBoundary() -> String {
         hexadecimal(UInt64.random(in: .min ... .max)) + hexadecimal(UInt64.random(in: .min ... .max))
     }

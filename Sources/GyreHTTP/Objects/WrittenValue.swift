@@ -13,7 +13,7 @@ struct WrittenValue {
     private let time: HybridTime
     private let expiry: WallTime?
 
-    /// `read` is what the key held under the lock.
+    /// `read` is the state of the key that was read under the lock.
     init(_ put: PutRequest, after read: Siblings, in bucket: Bucket, at now: WallTime) {
         let time = max(HybridTime(wall: now, logical: 0), read.versions.map(\.time).max()?.next ?? .zero)
         let timeToLive = put.timeToLiveMilliseconds ?? bucket.timeToLive.map { UInt64($0 / .milliseconds(1)) }

@@ -5,25 +5,23 @@ import HTTPTypes
 import HummingbirdCore
 import NIOCore
 
-/// What is sent back: status, headers and a body. Pure value.
+/// An HTTP response: status, headers and body. Pure value.
 struct Answer: Sendable {
-    /// The status.
     var status: HTTPResponse.Status
-    /// The headers, but for the length.
+    /// The headers, except `Content-Length`.
     var fields = HTTPFields()
-    /// The body.
     var body = ByteBuffer()
-    /// Writes the body piece by piece instead; ends by itself.
+    /// If set, this function streams the body instead of `body`. It must finish the response itself.
     var stream: (@Sendable (inout any ResponseBodyWriter) async throws -> Void)?
     /// A large body that is encoded while it is sent, instead of `body`.
     private(set) var pieces: (any PiecewiseBody)?
 
-    /// The memory that it takes until it has been sent.
+    /// The memory that the response retains until it has been sent.
     var retainedBytes: Int { self.pieces?.retainedBytes ?? self.body.readableBytes }
 
     init(_ status: HTTPResponse.Status) { self.status = status }
 
-    /// Text of that type.
+    /// Creates a text response with the given content type.
     init(_ status: HTTPResponse.Status, _ type: String, _ text: String) {
         self.status = status
         self.fields[.contentType] = type
@@ -42,17 +40,17 @@ struct Answer: Sendable {
         self.init(status, "application/json", json.line + "\n")
     }
 
-    /// A JSON document that is for one user alone, and that no cache may keep.
+    /// Creates a JSON response that is private to one user and must not be cached.
     init(confidential json: JSONText) { self.init(confidential: json.line + "\n") }
 
-    /// The same for one that is written out.
+    /// Creates a private, uncacheable response from JSON that is already encoded.
     init(confidential json: String) {
         self.init(.ok, "application/json", json)
         self.fields[.cacheControl] = "no-store"
         self.fields[.xContentTypeOptions] = "nosniff"
     }
 
-    /// As it goes out; a `HEAD` has the length and no body.
+    /// Converts this to the HTTP library's response. A response to `HEAD` has the length but no body.
     func response(to method: HTTPRequest.Method) -> Response {
         if let stream, method != .head {
             return Response(status: self.status, headers: self.fields, body: ResponseBody(stream))
@@ -69,12 +67,12 @@ struct Answer: Sendable {
     }
 }
 
-/// Why a request is not served: a status, and the same document that `gyre --json` prints for a failure.
+/// An error response: a status, and the same JSON document that `gyre --json` prints for a failure.
 struct Refusal: Error {
-    /// What goes out.
+    /// The response to send.
     var answer: Answer
 
-    /// A request that makes no sense, or what it is about is not there.
+    /// Creates a refusal from a status, an error code, a message and an optional hint.
     init(_ status: HTTPResponse.Status, _ word: String, _ message: String, try hint: String = "") {
         self.answer = Answer(
             status,
@@ -84,29 +82,29 @@ struct Refusal: Error {
             ]))
     }
 
-    /// 400.
+    /// A 400 response.
     static func badRequest(_ message: String, try hint: String = "") -> Refusal {
         Refusal(.badRequest, "badRequest", message, try: hint)
     }
 
-    /// 404 for a path that means nothing.
+    /// The 404 response for an unknown path.
     static let noRoute = Refusal(
         .notFound, "noRoute", "no endpoint exists at this path",
         try: "see docs/reference/http-api.md for the list of endpoints"
     )
 
-    /// 412.
+    /// The 412 response for a failed precondition.
     static let precondition = Refusal(
         .preconditionFailed, "preconditionFailed", "the request's precondition is not met; nothing was changed",
         try: "read the key again")
 
-    /// 409, which is what Riak returns.
+    /// The response when `X-Riak-If-Not-Modified` fails. Its status is 409, as in Riak.
     static let modified = Refusal(
         .conflict, "preconditionFailed",
         "the key has been modified or deleted since the read that X-Riak-If-Not-Modified names; nothing was changed",
         try: "read the key again")
 
-    /// What the node or the client said, with the status that fits.
+    /// Converts an error from the node or the client library, and chooses the matching HTTP status.
     init(_ error: GyreError) {
         var error = error
         error.commandHint = Self.hint(for: error.cause) ?? error.commandHint
@@ -115,10 +113,10 @@ struct Refusal: Error {
         self.answer = answer
     }
 
-    /// What the node said.
+    /// Converts a failure that the node reported.
     init(_ failure: Failure) { self.init(GyreError(failure)) }
 
-    /// Replaces advice that names a flag of the command line.
+    /// Returns a hint for HTTP clients, to replace one that mentions a command-line flag.
     private static func hint(for failure: Failure?) -> String? {
         switch failure {
         case .exists?: "read the key first, or omit the If-None-Match header"

@@ -4,7 +4,8 @@ import HTTPTypes
 import HummingbirdCore
 import NIOCore
 
-/// Bytes of all bodies that are being received or stored. They count for the whole node as well. Sendable: atomic.
+/// Limits the total size of the request bodies that are being received or stored. They also count in the node's memory
+/// budget. Sendable: the counters are atomic.
 final class BodyBudget: Sendable {
     private let bodies: MemoryBudget
     private let all: MemoryBudget
@@ -14,7 +15,7 @@ final class BodyBudget: Sendable {
         self.all = all
     }
 
-    /// Takes room; false when there is none, and then nothing was taken.
+    /// Reserves `bytes`. Returns false and reserves nothing if either budget is exhausted.
     func take(_ bytes: Int) -> Bool {
         guard self.bodies.take(bytes) else { return false }
         if self.all.take(bytes) { return true }
@@ -22,14 +23,15 @@ final class BodyBudget: Sendable {
         return false
     }
 
-    /// Gives room back.
+    /// Releases a reservation.
     func give(_ bytes: Int) {
         self.bodies.give(bytes)
         self.all.give(bytes)
     }
 }
 
-/// One body with its room in the budget, which it gives back at its end. Sendable: only changed by the task that reads it.
+/// A request body and its reservation in the budget, which is released on deinitialization. Sendable: only the task
+/// that reads the body changes it.
 struct ReceivedBody: ~Copyable {
     private(set) var bytes = ByteBuffer()
     private let budget: BodyBudget
@@ -39,12 +41,12 @@ struct ReceivedBody: ~Copyable {
 
     deinit { self.budget.give(self.taken) }
 
-    /// Bytes of a refused body that are taken and thrown away, so that a client that reads only after it has written everything
-    /// hears why; of a longer one, it does not.
+    /// The maximum number of bytes of a refused body that are read and discarded. Some clients read the response only
+    /// after sending the whole body, and do not see the error if the body is longer than this.
     private static let refusedBytesMax = 64 << 20
 
-    /// Reads all of a request's body, which has to be done for every request: whoever answers before leaves the rest in the way.
-    /// - Throws: 413 above `bytesMax`, 503 when the budget is used up; and what the connection throws.
+    /// Reads the whole request body. Call this for every request, because unread bytes would block the connection.
+    /// - Throws: 413 if the body exceeds `bytesMax`, 503 if the budget is exhausted, or the connection's error.
     static func receive(
         _ request: Request, bytesMax: Int, _ budget: BodyBudget
     ) async throws -> ReceivedBody {
@@ -70,7 +72,7 @@ struct ReceivedBody: ~Copyable {
         return body
     }
 
-    /// Takes a body that was refused unread, so that the client can read the answer behind it.
+    /// Reads and discards the body of a refused request, so that the client can go on to read the response.
     static func discard(_ request: Request) async throws {
         var bytes = 0
         for try await part in request.body {
@@ -79,7 +81,7 @@ struct ReceivedBody: ~Copyable {
         }
     }
 
-    /// Gives everything back.
+    /// Drops the body and releases its reservation.
     private mutating func release() {
         self.budget.give(self.taken)
         self.taken = 0

@@ -10,20 +10,20 @@ import NIOHTTP1
 import NIOHTTPTypes
 import Synchronization
 
-/// Knows the connections of the listener. Sendable: a lock around them.
+/// Tracks the listener's open connections. Sendable: a lock protects the table.
 final class ConnectionGate: Sendable {
     private struct Open {
         let channel: any Channel
-        /// Whether it is encrypted, and whose certificate was shown.
+        /// Whether the connection is encrypted, and which certificate the client presented.
         var security = ConnectionSecurity(isEncrypted: false)
-        /// The user that the certificate names, once it was read.
+        /// The user named in the client certificate, cached after the first lookup.
         var certified: Requester?
-        /// Whoever logged in last over it.
+        /// The user who last authenticated on this connection.
         var user: ByteBuffer?
         let openedAt = NIODeadline.now()
-        /// Its last request.
+        /// The method and time of the latest request.
         var last: (method: HTTPRequest.Method, at: NIODeadline)?
-        /// The `User-Agent` of its first one.
+        /// The `User-Agent` of the first request.
         var agent: [UInt8] = []
     }
 
@@ -32,10 +32,11 @@ final class ConnectionGate: Sendable {
 
     init(most: Int) { self.most = most }
 
-    /// Open connections, those included that are being refused.
+    /// The number of open connections, including those that are being refused.
     var count: Int { self.open.withLock { $0.count } }
 
-    /// Takes in one more; false when there are too many, and then it is to be refused and yet to be left.
+    /// Registers a connection. Returns false if it exceeds the limit and must be refused. The caller must call `leave`
+    /// in either case.
     func enter(_ channel: any Channel) -> Bool {
         self.open.withLock { open in
             open[ObjectIdentifier(channel)] = Open(channel: channel)
@@ -43,15 +44,15 @@ final class ConnectionGate: Sendable {
         }
     }
 
-    /// Forgets one.
+    /// Unregisters a connection.
     func leave(_ channel: any Channel) { self.open.withLock { $0[ObjectIdentifier(channel)] = nil } }
 
-    /// A client has begun its connection.
+    /// Records whether a new connection is encrypted, and its client certificate.
     func note(_ security: ConnectionSecurity, _ channel: any Channel) {
         self.open.withLock { $0[ObjectIdentifier(channel)]?.security = security }
     }
 
-    /// A request begins to arrive.
+    /// Records the start of a request.
     func note(_ request: HTTPRequest, _ channel: any Channel) {
         self.open.withLock { open in
             guard let index = open.index(forKey: ObjectIdentifier(channel)) else { return }
@@ -62,7 +63,7 @@ final class ConnectionGate: Sendable {
         }
     }
 
-    /// All connections, as operators are shown them.
+    /// All connections, in the form that is reported to operators.
     var clients: [ClientConnection] {
         let (all, now) = (self.open.withLock { Array($0.values) }, NIODeadline.now())
         return all.map { open in
@@ -75,12 +76,13 @@ final class ConnectionGate: Sendable {
         }
     }
 
-    /// How it began. What its certificate is worth may have changed since.
+    /// The security state from the start of the connection. Its certificate may no longer be trusted.
     func security(of channel: any Channel) -> ConnectionSecurity {
         self.open.withLock { $0[ObjectIdentifier(channel)]?.security ?? ConnectionSecurity(isEncrypted: false) }
     }
 
-    /// Who the client of a connection is by its certificate. That of a node is read each time, since the node may have been removed.
+    /// Identifies the client by its certificate. A node's certificate is evaluated on every call, because the node may
+    /// have been removed from the cluster.
     func certified(_ channel: any Channel, _ tls: ServerTLS?) -> Requester {
         let id = ObjectIdentifier(channel)
         if let known = self.open.withLock({ $0[id]?.certified }) { return known }
@@ -89,7 +91,8 @@ final class ConnectionGate: Sendable {
         return requester
     }
 
-    /// Whether the last login over a connection was another user's. HTTP has one with every request.
+    /// Records a login, and returns whether the user differs from the previous one on this connection. HTTP
+    /// authenticates every request, so most logins are repeats.
     func isFirstLogin(of user: ByteBuffer, _ channel: any Channel) -> Bool {
         self.open.withLock { open in
             guard open[ObjectIdentifier(channel)]?.user != user else { return false }
@@ -98,15 +101,15 @@ final class ConnectionGate: Sendable {
         }
     }
 
-    /// Closes every connection, whatever is on its way.
+    /// Closes every connection, even if a request is in flight.
     func closeAll() {
-        // Closing one makes it leave, on this very thread.
+        // Close outside the lock, because closing a channel can call `leave` on this thread.
         for open in self.open.withLock({ Array($0.values) }) { open.channel.close(promise: nil) }
     }
 }
 
-/// Keeps the limits that are about a connection: how many there are, how long a request may take to arrive, and how long a client
-/// may leave its answer unread. Confined to the channel's loop.
+/// Enforces the connection limits: the number of connections, the time to receive a request, and the time that a client
+/// may leave a response unread. Confined to the channel's event loop.
 final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPRequestPart
     typealias InboundOut = HTTPRequestPart
@@ -119,22 +122,22 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private enum Standing {
         /// Within the limit of connections.
         case admitted
-        /// Above it. A full listener is still healthy, so the first request is served if it is a probe.
+        /// Over the limit. A full listener is still healthy, so the first request is served if it is a health probe.
         case excess
-        /// Above it, and its probe is arriving.
+        /// Over the limit, and receiving a health probe.
         case probing
-        /// Above it, and nothing more is read.
+        /// Over the limit, and ignoring further input.
         case finished
     }
 
     private let gate: ConnectionGate
-    /// Tells the cluster's time, which `Date` must agree with because `Last-Modified` does.
+    /// Provides the cluster time. `Date` must use it to be consistent with `Last-Modified`.
     private let local: LocalClient
     private let memory: MemoryBudget
     private let timeout: TimeAmount
     private let lingerTimeout: TimeAmount
     private var standing = Standing.admitted
-    /// Requests whose heads came and whose answers have not ended.
+    /// The number of requests whose heads have arrived and whose responses are not complete.
     private var unanswered = 0
     private var arrival: Scheduled<Void>?
     private var departure: Scheduled<Void>?
@@ -212,7 +215,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             if self.standing != .admitted { head.headerFields[.connection] = "close" }
             return context.write(self.wrapOutboundOut(.head(self.dated(head))), promise: promise)
         case .body(let body) where body.readableBytes > MemoryBudget.shortAnswerBytes:
-            // Whoever writes goes on as soon as the channel has it, long before the client does.
+            // Count the body in the memory budget until it is sent, because the writer continues as soon as the channel
+            // has queued it.
             let (memory, bytes) = (self.memory, body.readableBytes)
             let written = promise ?? context.eventLoop.makePromise()
             memory.count(bytes)
@@ -221,7 +225,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         case .body: break
         case .end:
             self.unanswered = max(0, self.unanswered - 1)
-            // The last one was answered before it arrived in full: what is left of it need not be waited for.
+            // The last request was answered before it had fully arrived, so do not wait for the rest of it.
             if self.arrival != nil, self.unanswered == 0 { self.closeSoon(context) }
             if self.standing == .finished {
                 // The response to a probe ends its connection.
@@ -233,7 +237,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         context.write(data, promise: promise)
     }
 
-    /// Every answer says when it was given (RFC 9110 §6.6.1), also those that the library makes.
+    /// Adds the `Date` header (RFC 9110 §6.6.1). This also covers responses that the HTTP library generates.
     private func dated(_ head: HTTPResponse) -> HTTPResponse {
         guard head.status.kind != .informational else { return head }
         var head = head
@@ -255,7 +259,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         switch error {
         case is HTTPParserError, is IOError, is ChannelError: context.fireErrorCaught(error)
-        // A head that the parser let through and that is no request of this protocol: the client is to be told as well.
+        // The parser accepted a head that is not a valid request. Report a parser error, so that the client gets a
+        // response.
         default: context.fireErrorCaught(HTTPParserError.invalidURL)
         }
         if !(error is IOError) { self.closeSoon(context) }

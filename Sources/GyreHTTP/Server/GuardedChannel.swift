@@ -4,12 +4,12 @@ import HummingbirdCore
 import Logging
 import NIOCore
 
-/// The connections of the listener, each behind a door that finds out whether it is encrypted.
+/// Sets up each connection of the listener, with a `TLSDoor` in front that detects whether the client uses TLS.
 struct GuardedChannel: ServerChildChannel {
     typealias Value = HTTP1Channel.Value
 
     let base: HTTP1Channel
-    /// Makes the door; nil where nothing is encrypted.
+    /// Creates the `TLSDoor` handler. Nil if TLS is disabled.
     let makeDoor: (@Sendable () -> TLSDoor)?
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {

@@ -8,14 +8,14 @@ import HTTPTypes
 import HummingbirdCore
 import NIOCore
 
-/// Finds out who sent a request, whether it may, and has it in the audit log where that is wanted. Sendable.
+/// Authenticates and authorizes requests, and records them in the audit log if configured. Sendable.
 struct HTTPAccess: Sendable {
     let server: GyreServer
     let gate: ConnectionGate
 
-    /// Lets a request pass and says who sent it, where that counts, or refuses it.
-    /// - Throws: 401 for whoever has to say who it is, 403 for whoever may not do that, 503 when too many passwords wait to be checked or the
-    ///   audit log cannot be written.
+    /// Authorizes a request and returns its sender. The sender is `.unknown` for a request that needs no permission.
+    /// - Throws: 401 if authentication is required, 403 if permission is denied, or 503 if too many password checks are
+    ///   pending or the audit log cannot be written.
     func check(_ use: HTTPUse, _ request: Request, _ channel: any Channel) async throws(Refusal) -> Requester {
         guard self.server.tls?.stillTrusts(self.gate.security(of: channel)) ?? true else {
             channel.close(promise: nil)
@@ -49,8 +49,8 @@ struct HTTPAccess: Sendable {
 
     // MARK: - The change feed
 
-    /// Checks one of the requests that a running feed makes. The user's rights may be taken away while the response goes on.
-    /// - Returns: why it is refused; nil if it is not.
+    /// Authorizes one request of a running feed, because the user's permissions can be revoked while it streams.
+    /// - Returns: The reason for denial, or nil if the request is allowed.
     func refusal(ofFeed request: ClientRequest, by requester: Requester, _ channel: any Channel) -> String? {
         let use = HTTPUse(request.accessNeed, "watch", key: request.name?.key)
         guard
@@ -61,7 +61,8 @@ struct HTTPAccess: Sendable {
         return reason
     }
 
-    /// A page of the change feed as a client gets it, with its keys noted in the audit log; any other response as it is.
+    /// Filters a page of the change feed by the user's permissions, and records its keys in the audit log. Other
+    /// responses are returned unchanged.
     func delivered(feed response: ClientResponse, to requester: Requester, _ channel: any Channel) -> ClientResponse {
         let page = self.server.access.readable(inFeed: response, by: requester)
         self.server.audit?.note(
@@ -69,7 +70,7 @@ struct HTTPAccess: Sendable {
         return page
     }
 
-    // MARK: - Who asks
+    // MARK: - Authentication
 
     private func requester(_ request: Request, _ channel: any Channel) async throws(Refusal) -> Requester {
         guard let header = request.headers[.authorization] else { return self.gate.certified(channel, self.server.tls) }
@@ -99,7 +100,7 @@ struct HTTPAccess: Sendable {
         }
     }
 
-    /// `Basic` and the Base64 of `user:secret` (RFC 7617).
+    /// Parses an `Authorization` header: `Basic`, followed by `user:secret` in Base64 (RFC 7617).
     static func credentials(_ header: String) -> (user: ByteBuffer, secret: ByteBuffer)? {
         let words = header.split(separator: " ", omittingEmptySubsequences: true)
         guard words.count == 2, words[0].lowercased() == "basic", let bytes = Data(base64Encoded: String(words[1])),
@@ -145,20 +146,20 @@ struct HTTPAccess: Sendable {
     private static func address(_ channel: any Channel) -> String { channel.remoteAddress?.text ?? "unknown" }
 }
 
-/// What a request over HTTP does, and what that needs. Pure value.
+/// Describes an HTTP request for authorization and auditing. Pure value.
 struct HTTPUse: Equatable {
-    /// What whoever asks must be allowed.
+    /// The permission that the request requires.
     let need: AccessNeed
-    /// What the audit log calls it.
+    /// The name of the operation in the audit log.
     let name: String
-    /// Whether it has to be in the audit log before it happens.
+    /// Whether the request must be recorded in the audit log before it is executed.
     var isChange = false
     var key: ByteBuffer?
 
-    /// The bucket that it is about.
+    /// The bucket that the request accesses.
     var bucket: ByteBuffer? { if case .bucket(_, let bucket) = self.need { bucket } else { nil } }
 
-    /// What kind of event it is where reads and writes are logged.
+    /// The audit category, which applies if reads and writes are logged.
     var category: AuditEvent.Category? {
         guard case .bucket(let permissions, _) = self.need else { return nil }
         return permissions.contains(.write) ? .write : .read
@@ -171,13 +172,13 @@ struct HTTPUse: Equatable {
         self.key = key
     }
 
-    /// What a request of that method and path does; `listsKeys` where the older path of a bucket was asked for its keys. Exhaustive, so that
-    /// a new route cannot be forgotten.
+    /// Classifies a request by route and method. `listsKeys` is true if a request to the legacy bucket path asks for
+    /// the keys. The switch is exhaustive, so that a new route cannot be forgotten.
     init(_ route: Route, _ method: HTTPRequest.Method, listsKeys: Bool, returnsBody: Bool = false) {
         let isRead = method == .get || method == .head
         let showsAfterPut = returnsBody && (method == .put || method == .post)
         switch route {
-        // The answer shows what others have written.
+        // The response can contain values from other clients, so read permission is required too.
         case .object(let name) where showsAfterPut, .typed(let name, _) where showsAfterPut:
             self.init(.bucket([.read, .write], name.bucket), "put", key: name.key)
         case .newTyped(let bucket, _): self.init(.bucket(.write, bucket.bytes), "put")
@@ -198,7 +199,7 @@ struct HTTPUse: Equatable {
                 self.init(bucket, isRead)
             }
         case .explain(let name): self.init(.bucket(.read, name.bucket), "explain", key: name.key)
-        // Both leave out what their user has no grant for.
+        // These two routes omit anything that the user has no grant for.
         case .me: self.init(.login, "status")
         case .bucketPage: self.init(.login, "bucket list")
         case .keyPage(let bucket): self.init(.bucket(.list, bucket.bytes), "list")
@@ -209,7 +210,7 @@ struct HTTPUse: Equatable {
             self.init(.everywhere(.admin), isRead ? "repair progress" : "repair cancel", isChange: !isRead)
         case .fixed(let fixed):
             switch fixed {
-            // Balancers and supervisors ask these, and learn nothing but whether the node is there.
+            // Load balancers and supervisors use these paths, which reveal only whether the node is up.
             case .ping, .healthz, .readyz: self.init(.nothing, "health")
             case .page, .stats, .metrics, .status, .ring, .openAPI: self.init(.login, "status")
             case .repair: self.init(.everywhere(.admin), "repair", isChange: true)

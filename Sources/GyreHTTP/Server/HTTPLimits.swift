@@ -1,31 +1,32 @@
 package import GyreBase
 
-/// The limits of the HTTP listener; each answers with a status of its own where an answer is possible.
+/// The limits of the HTTP listener. Exceeding one gives an error status, if a response is still possible.
 package struct HTTPLimits: Sendable {
-    /// Open connections. A further one may send one health probe; otherwise it is answered with 503 and closed.
+    /// The maximum number of open connections. An excess connection may send one health probe. Otherwise it gets 503
+    /// and is closed.
     package var connectionsMax = 1_024
-    /// Bytes of a request's line and headers together; more is answered with 400. A causal context is at most 32 KiB of it.
+    /// The maximum combined size of the request line and headers. A larger request gets 400. A causal context takes up
+    /// to 32 KiB of this.
     package var headBytesMax = 64 << 10
-    /// Headers of a request; more are answered with 400.
+    /// The maximum number of headers. A request with more gets 400.
     package var headersMax = 128
-    /// Bytes of a body; more are answered with 413. The value limit of the node, which a body is at most.
+    /// The maximum size of a body, which equals the node's value size limit. A larger body gets 413.
     package var bodyBytesMax = 32 << 20
-    /// Bytes of all bodies that are being received or stored; more are answered with 503.
+    /// The maximum total size of all bodies that are being received or stored. A request that exceeds it gets 503.
     package var bodiesBytesMax = 128 << 20
-    /// How long an operation on a key may take where the request does not say, in the node.
+    /// The default timeout of a key operation in the node.
     package var requestTimeout = TimeSpan.seconds(1)
-    /// The longest `timeout` that a request may ask for; more is answered with 400.
+    /// The largest `timeout` parameter. A request with a larger one gets 400.
     package var requestTimeoutMax = TimeSpan.seconds(60)
-    /// How long a request may take to arrive in full; then the connection is closed.
+    /// The connection is closed if a request does not arrive completely within this time.
     package var receiveTimeout = TimeSpan.seconds(30)
-    /// How long a connection may be silent between requests; then it is closed.
+    /// The connection is closed if it is idle for this long between requests.
     package var idleTimeout = TimeSpan.seconds(60)
     /// How long a connection stays open after an early response, so that the client can read it.
     package var lingerTimeout = TimeSpan.seconds(5)
-    /// How long a stop waits for requests to arrive and for answers to be taken before the node itself stops; then it closes every
-    /// connection. With what the node needs before, that is below the five seconds of a stop, unless the node needs all of them.
+    /// How long a shutdown waits for requests and responses in flight before it closes all connections and the node
+    /// stops. The whole shutdown stays within its five seconds, unless the node's earlier steps use them up.
     package var drainTimeout = TimeSpan.seconds(3)
 
-    /// The defaults.
     package init() {}
 }

@@ -13,12 +13,12 @@ import NIOPosix
 import ServiceLifecycle
 import Synchronization
 
-/// The HTTP interface of a node: keys as in Riak, figures, and the status page.
+/// The HTTP interface of a node: Riak-style key access, metrics and the status page. Sendable.
 ///
-/// It has a loop of its own, so that what it does does not hold the node up. Sendable. A service that ends gracefully with the group
-/// it is in; `stop` does the same without one.
+/// The listener has its own event loop, so that it does not delay the node. It shuts down gracefully with its service
+/// group. Outside a group, call `stop`.
 package final class HTTPListener: Service, Sendable {
-    /// Where it listens, with the port it got.
+    /// The listening address, with the port that was actually bound.
     package let address: PeerAddress
     private let group: MultiThreadedEventLoopGroup
     private let listener: Server<GuardedChannel>
@@ -28,11 +28,11 @@ package final class HTTPListener: Service, Sendable {
     private let drainTimeout: TimeAmount
     private let stopping = Mutex<Task<Void, Never>?>(nil)
 
-    /// Listens; returns once requests can come.
+    /// Starts the listener, and returns when it accepts requests.
     /// - Parameters:
-    ///   - hosts: the names it answers to over loopback.
-    ///   - exporter: what `/metrics` shows; nil answers 404 there.
-    /// - Throws: `cannotListen` when the address cannot be used, `storage` when the node has stopped.
+    ///   - hosts: The host names that are accepted over loopback.
+    ///   - exporter: The source of `/metrics`. If it is nil, that path returns 404.
+    /// - Throws: `cannotListen` if the address cannot be used, or `storage` if the node has stopped.
     package static func start(
         _ server: GyreServer, on address: PeerAddress, limits: HTTPLimits = HTTPLimits(),
         hosts: HostNames = HostNames(), exporter: PrometheusExporter?, log: Logger
@@ -46,7 +46,7 @@ package final class HTTPListener: Service, Sendable {
             options.connectTimeout = .seconds(5)
             client = try GyreClient(
                 nodes: [Self.reachable(server.listen).description], options: options, encryption: server.peerEncryption)
-            // What this listener has allowed, the node does not ask about again.
+            // The listener has already authorized each request, so the node does not check it again.
             internalClient =
                 try server.socket.map { path throws(GyreError) in try GyreClient(nodes: [path], options: options) }
                 ?? client
@@ -67,9 +67,9 @@ package final class HTTPListener: Service, Sendable {
         }
     }
 
-    /// Fails if nothing can listen on `address`: what `start` would find out only when the node has joined its cluster.
+    /// Checks that `address` can be bound. `start` would detect a problem only after the node has joined its cluster.
     ///
-    /// The address is taken for a moment without listening on it: a client that was let in would never be answered.
+    /// The socket is bound briefly but never listens, because an accepted client would get no response.
     /// - Throws: `cannotListen`.
     package static func check(_ address: PeerAddress) throws(ServerError) {
         do {
@@ -78,7 +78,7 @@ package final class HTTPListener: Service, Sendable {
             let descriptor = socket(place.protocol.rawValue, kind, 0)
             guard descriptor >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
             defer { close(descriptor) }
-            // With it, only a socket that somebody listens on is in the way (socket(7)).
+            // With `SO_REUSEADDR`, only a listening socket makes the bind fail (socket(7)).
             var isReused: Int32 = 1
             setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isReused, socklen_t(MemoryLayout<Int32>.size))
             let result = place.withSockAddr { bind(descriptor, $0, socklen_t($1)) }
@@ -117,7 +117,7 @@ package final class HTTPListener: Service, Sendable {
         }
         var iterator = ports.makeAsyncIterator()
         guard let port = await iterator.next() else {
-            // It ended without ever running, so that its error says why.
+            // The server failed before it started running, so throw its error.
             let result = await running.result
             try? await group.shutdownGracefully()
             try result.get()
@@ -132,14 +132,14 @@ package final class HTTPListener: Service, Sendable {
         self.drainTimeout = .nanoseconds(limits.drainTimeout.nanoseconds)
     }
 
-    /// Serves until the group it is in shuts down, then lets requests end and closes.
+    /// Serves until the service group shuts down, then drains requests and closes.
     package func run() async throws {
         try? await gracefulShutdown()
         await self.stop()
     }
 
-    /// Stops accepting, lets requests that are being answered end within `HTTPLimits.drainTimeout`, and closes. A client that sends
-    /// or reads slowly would hold the stop up otherwise. Again asked, it waits for the first stop.
+    /// Stops accepting connections, waits for requests in flight, and closes. The wait is limited to
+    /// `HTTPLimits.drainTimeout`, so that a slow client cannot delay the shutdown. Later calls wait for the first one.
     package func stop() async {
         let stopping = self.stopping.withLock { stopping in
             let task = stopping ?? Task { await self.end() }
@@ -154,13 +154,13 @@ package final class HTTPListener: Service, Sendable {
         let end = self.group.next().scheduleTask(in: self.drainTimeout) { gate.closeAll() }
         try? await self.listener.shutdownGracefully()
         end.cancel()
-        // Before the last requests are waited for, whose clients are gone: those that ask other nodes end with it.
+        // Close the clients first. This ends any remaining requests that are waiting for other nodes.
         for client in self.clients { await client.close() }
         _ = await self.running.result
         try? await self.group.shutdownGracefully()
     }
 
-    /// What a client without encryption is told where there has to be some.
+    /// The response to a plaintext client when TLS is required.
     private static let plainRefusal: ByteBuffer = {
         let text = "this node accepts only TLS connections; use https://\n"
         return ByteBuffer(
@@ -168,7 +168,7 @@ package final class HTTPListener: Service, Sendable {
                 + "\(text.utf8.count)\r\n\r\n\(text)")
     }()
 
-    /// Where this process reaches its own node.
+    /// The address at which this process can connect to its local node.
     private static func reachable(_ address: PeerAddress) -> PeerAddress {
         switch address.host {
         case "0.0.0.0": PeerAddress(host: "127.0.0.1", port: address.port)

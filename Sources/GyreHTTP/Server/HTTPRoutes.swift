@@ -11,7 +11,7 @@ import Logging
 import NIOCore
 import NIOHTTP1
 
-/// Answers every request: finds what its path names, does it, and makes failures into statuses. Sendable.
+/// Routes each request to its handler, and converts failures to HTTP statuses. Sendable.
 struct HTTPRoutes: Sendable {
     let objects: ObjectRoutes
     let buckets: BucketRoutes
@@ -21,12 +21,12 @@ struct HTTPRoutes: Sendable {
     private let access: HTTPAccess
     private let limits: HTTPLimits
     private let budget: BodyBudget
-    /// Where answers count until their clients have taken them.
+    /// The budget in which responses count until their clients have read them.
     let memory: MemoryBudget
     private let trace: RequestTrace
     private let hosts: HostNames
     private let log: Logger
-    /// By hundred of the status, from 200.
+    /// One response counter for each status class, from 2xx to 5xx.
     private let classes: [Counter]
 
     init(
@@ -52,14 +52,14 @@ struct HTTPRoutes: Sendable {
         }
     }
 
-    /// The whole of one request; what it throws ends the connection.
+    /// Serves one request. A thrown error closes the connection.
     @Sendable func serve(
         _ request: Request, _ writer: consuming ResponseWriter, _ channel: any Channel
     ) async throws {
         let tooLarge = request.headers[.contentLength].flatMap(Int.init).map { $0 > self.limits.bodyBytesMax } ?? false
         var answer: Answer
         do {
-            // What is too large by its own account is refused before it travels.
+            // If `Content-Length` is too large, refuse before receiving the body.
             if tooLarge { throw Refusal(.tooLarge(limit: UInt64(self.limits.bodyBytesMax))) }
             if request.headers[.expect]?.lowercased() == "100-continue" {
                 try await writer.writeInformationalHead(HTTPResponse(status: .continue))
@@ -206,7 +206,7 @@ struct HTTPRoutes: Sendable {
         return answer
     }
 
-    /// Makes up a key: 128 random bits.
+    /// Generates a key from 128 random bits.
     private static func newName(in bucket: BucketName) throws(Refusal) -> ObjectName {
         let key = hexadecimal(UInt64.random(in: .min ... .max)) + hexadecimal(UInt64.random(in: .min ... .max))
         do { return try ObjectName(bucket: bucket.bytes, key: ByteBuffer(string: key)) } catch {
@@ -214,8 +214,8 @@ struct HTTPRoutes: Sendable {
         }
     }
 
-    /// Stores under a key that is made up here.
-    /// - Parameter place: what stands before and behind the bucket in the path of the new key.
+    /// Stores a value under a generated key.
+    /// - Parameter place: The path components before and after the bucket in the URL of the new key.
     private func newObject(
         in bucket: BucketName, _ query: Query, _ request: Request, _ body: ByteBuffer,
         place: (before: String, behind: String)
@@ -227,7 +227,7 @@ struct HTTPRoutes: Sendable {
             location: "/\(place.before)/\(PercentText.encode(bucket.bytes))\(place.behind)/\(String(buffer: name.key))")
     }
 
-    /// A body that is to be a JSON document, of at most 64 KiB.
+    /// Checks that the body of a JSON request is at most 64 KiB.
     private static func document(_ body: ByteBuffer) throws(Refusal) -> ByteBuffer {
         let bytesMax = 64 << 10
         guard body.readableBytes <= bytesMax else { throw Refusal(.tooLarge(limit: UInt64(bytesMax))) }
@@ -250,7 +250,8 @@ struct HTTPRoutes: Sendable {
         return refusal
     }
 
-    /// Refuses requests that do not name one host (RFC 9112 §3.2), and over loopback those for a host that this node is not.
+    /// Refuses a request that does not name exactly one host (RFC 9112 §3.2). Over loopback, also refuses host
+    /// names that are not allowed.
     private func checkHost(_ request: Request, _ channel: any Channel) throws(Refusal) {
         guard let authority = request.head.authority, request.headers[.secondHost] == nil,
             let host = HostNames.host(in: authority)
@@ -264,7 +265,7 @@ struct HTTPRoutes: Sendable {
             try: "use localhost, or start the node with --http-allowed-host \(host.prefix(255))")
     }
 
-    /// Keeps a web page from elsewhere, opened beside the node, from changing anything: browsers say where a request comes from.
+    /// Refuses writes from other origins, so that a foreign web page cannot make changes through the user's browser.
     private static func checkOrigin(_ request: Request) throws(Refusal) {
         guard !Self.isRead(request), let origin = request.headers[.origin] else { return }
         guard let host = request.head.authority, origin == "http://\(host)" || origin == "https://\(host)" else {

@@ -3,31 +3,34 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The names that clients may call a node over loopback.
+/// The host names that clients may use to reach a node over loopback.
 ///
-/// Browsers tell pages apart by name. Whoever owns a name can let it point to 127.0.0.1 while a page of theirs is open (DNS rebinding),
-/// and to the browser this node is then a part of that page. So only names are answered that nobody else can point here: addresses of
-/// loopback, `localhost`, and what the operator adds. Sendable: a lock around what was logged.
+/// Browsers isolate pages by host name. In a DNS rebinding attack, the owner of an open page points its name at
+/// 127.0.0.1, and the browser then treats this node as the same origin. The node therefore accepts only names that an
+/// attacker cannot control: loopback addresses, `localhost`, and the names that the operator adds.
+///
+/// Sendable: a lock protects the set of logged names.
 package final class HostNames: Sendable {
-    /// Names that are logged at most.
+    /// The maximum number of distinct names that are logged.
     private static let loggedMax = 16
     private static let fileName = "http-names"
 
     private let allowed: Set<String>
     private let refusesOthers: Bool
-    /// Where to note that the directory was never served without these rules; nil when there is nothing to note.
+    /// The path of the marker file which records that these rules have always applied to the data directory. Nil if no
+    /// marker needs to be written.
     private let note: String?
     private let logged = Mutex<Set<String>>([])
 
-    /// Answers to `allowed` besides, or to all with `*`, and refuses others.
+    /// Accepts the loopback names and `allowed`, and refuses all others. `*` allows every name.
     package init(allowed: [String] = []) {
         self.allowed = Set(allowed.map { $0.lowercased() })
         self.refusesOthers = true
         self.note = nil
     }
 
-    /// The same for a node that is about to start. A data directory from before there were these rules is served to all names as it was,
-    /// with a warning, until the operator adds one.
+    /// Creates the rules for a node that is about to start. A data directory that predates these rules accepts all
+    /// names, with a warning, until the operator allows a specific name.
     package init(allowed: [String], dataDirectory: String) {
         let note = "\(dataDirectory)/\(Self.fileName)"
         func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
@@ -37,8 +40,8 @@ package final class HostNames: Sendable {
         self.note = isNew ? note : nil
     }
 
-    /// To be called before the node starts, since a start that fails leaves a directory behind; and again once that is there, in case its
-    /// parent was missing.
+    /// Writes the marker file. Call this before the node starts, because a failed start leaves a data directory behind.
+    /// Call it again once the directory exists, in case its parent was missing.
     package func noteDirectory() {
         guard let note = self.note else { return }
         mkdir(String(note.dropLast(Self.fileName.utf8.count)), 0o700)
@@ -47,7 +50,7 @@ package final class HostNames: Sendable {
         fclose(file)
     }
 
-    /// Whether a request for `host`, which came over loopback, is to be answered.
+    /// Whether to serve a request for `host` that arrived over loopback.
     func answers(to host: String, _ log: Logger) -> Bool {
         if Self.isLoopback(host) || self.allowed.contains(host) || self.allowed.contains("*") { return true }
         if self.refusesOthers { return false }
@@ -62,8 +65,8 @@ package final class HostNames: Sendable {
         return true
     }
 
-    /// The host in the value of a `Host` header, lower case, without port and brackets; empty when it names none, and nil when the value
-    /// is malformed (RFC 9110 §7.2, RFC 3986 §3.2.2).
+    /// Extracts the host from a `Host` header, in lower case and without port or brackets. The result is empty if the
+    /// header names no host, and nil if it is malformed (RFC 9110 §7.2; RFC 3986 §3.2.2).
     package static func host(in value: String) -> String? {
         let text = value.lowercased()
         let host: Substring
@@ -80,11 +83,11 @@ package final class HostNames: Sendable {
         }
         let isPort = rest.first == ":" && rest.utf8.dropFirst().allSatisfy { (0x30...0x39).contains($0) }
         guard rest.isEmpty || isPort else { return nil }
-        // A dot at the end says that the name is complete.
+        // A trailing dot only marks the name as fully qualified.
         return String(host.hasSuffix(".") ? host.dropLast() : host)
     }
 
-    /// Unreserved characters and those of escapes: what a name has that can be looked up.
+    /// Whether `byte` is valid in a host name: an unreserved character or part of a percent escape.
     private static func isNameByte(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"): true
@@ -92,11 +95,11 @@ package final class HostNames: Sendable {
         }
     }
 
-    /// Also for the addresses that mean all of a machine, which connect to loopback, and for a request that names no host: no browser
-    /// sends one.
+    /// Whether `host` refers to loopback. This includes the wildcard addresses, which connect to loopback, and the
+    /// empty host, which browsers never send.
     static func isLoopback(_ host: String) -> Bool {
         if host.isEmpty || host == "localhost" { return true }
-        // No name that anybody can register ends in a number.
+        // A registrable domain name never ends in a number.
         if host.allSatisfy({ $0.isASCII && $0.isNumber || $0 == "." }) {
             return host.hasPrefix("127.") || host.allSatisfy { $0 == "0" || $0 == "." }
         }

@@ -1,14 +1,14 @@
 import FoundationEssentials
 import NIOCore
 
-/// A value in a JSON document from outside. Pure value.
+/// A value in an untrusted JSON document. Pure value.
 enum JSONInput: Decodable, Equatable {
     case null
     case bool(Bool)
     case integer(Int)
     case number(Double)
     case text(String)
-    /// A list or an object, which no document here has as a value; it is not looked into.
+    /// An array or an object. No request has one as a field value, so its contents are not decoded.
     case nested
 
     init(from decoder: any Decoder) throws {
@@ -29,24 +29,25 @@ enum JSONInput: Decodable, Equatable {
     }
 }
 
-/// A JSON object from outside, one level of it. Pure value.
+/// The top level of an untrusted JSON object. Pure value.
 ///
-/// A value of the wrong type costs the decoder an error for each type that is tried, and such an error as much as the value is deep.
-/// So nothing is tried in the depth, and nothing on this level when there are more fields than any document has.
+/// Each type that is tried and does not match makes the decoder throw an error, whose cost grows with the nesting
+/// depth. Nested values are therefore not decoded, and an object with too many fields is rejected before its values are
+/// decoded.
 struct JSONFields: Decodable {
-    /// Fields that are read at most.
+    /// The maximum number of fields.
     static let countMax = 64
 
-    /// The fields by name, sorted; of equal names one counts.
+    /// The fields, sorted by name. Only one of several fields with the same name is kept.
     let all: [(name: String, value: JSONInput)]
 
-    /// Reads a document; nil when it is no object.
+    /// Parses a document. Returns nil if it is not a JSON object.
     init?(_ document: ByteBuffer) {
         guard let fields = Self.read(Self.self, document) else { return nil }
         self = fields
     }
 
-    /// Reads the object that a document has under `name`; nil when there is none.
+    /// Parses the object in the document's `props` field. Returns nil if there is none.
     init?(props document: ByteBuffer) {
         struct Properties: Decodable { let props: JSONFields }
         guard let properties = Self.read(Properties.self, document) else { return nil }

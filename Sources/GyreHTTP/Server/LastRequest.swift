@@ -1,23 +1,25 @@
 import NIOCore
 import NIOHTTP1
 
-/// Makes the last request of a connection look the same above, however its client says so, and speaks HTTP/1.0 to whoever did:
-/// an answer without a length goes out in one piece that the end of the connection ends.
+/// Marks the last request of a connection with `Connection: close`, however the client indicated it, and replies to
+/// HTTP/1.0 clients in HTTP/1.0. For them, a response without a length is not chunked, and ends when the connection
+/// closes.
 ///
-/// It stands between the parser and what makes versionless requests of its heads. Every request of HTTP/1.0 is the last of its
-/// connection: to keep one is an extension of that protocol, which a server need not take up. Confined to the channel's loop.
+/// This handler sits between the parser and the handler that drops the HTTP version from requests. An HTTP/1.0 request
+/// is always the last of its connection, because keep-alive is an optional extension of that protocol. Confined to the
+/// channel's event loop.
 final class LastRequest: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// Requests that are not answered in full.
+    /// The number of requests whose responses are not complete.
     private var unanswered = 0
-    /// Answers that go out before the one to a client of HTTP/1.0; nil when there is none.
+    /// The number of responses that precede the response to an HTTP/1.0 request. Nil if there is no such request.
     private var answersBeforeOld: Int?
 
-    /// Puts one behind the parser of a channel.
+    /// Adds a handler to the pipeline, directly after the HTTP parser.
     static func add(to pipeline: ChannelPipeline) {
         let pipeline = pipeline.syncOperations
         guard let parser = try? pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self) else { return }
@@ -29,9 +31,9 @@ final class LastRequest: ChannelDuplexHandler, RemovableChannelHandler {
         let isOld = (head.version.major, head.version.minor) < (1, 1)
         if isOld {
             self.answersBeforeOld = self.answersBeforeOld ?? self.unanswered
-            // Its clients do not know the answer in between that this asks for.
+            // HTTP/1.0 clients do not understand `100 Continue`.
             head.headers.remove(name: "expect")
-            // They need not name a host. An empty name says that there is none.
+            // `Host` is optional in HTTP/1.0. An empty value means that no host was given.
             if head.headers["host"].isEmpty { head.headers.add(name: "host", value: "") }
         }
         self.unanswered += 1

@@ -3,8 +3,8 @@ import GyreServer
 import GyreTLS
 
 extension GyreServer {
-    /// How this process reaches nodes as a node. Where encryption is only preferred some may speak none yet, and all take connections
-    /// without.
+    /// The TLS configuration with which this process connects to nodes as a peer. Nil unless TLS is required: when it
+    /// is only preferred, some nodes may not use TLS yet, and all accept plaintext.
     var peerEncryption: ConnectionEncryption? {
         guard let tls = self.tls, tls.mode == .require else { return nil }
         return ConnectionEncryption(

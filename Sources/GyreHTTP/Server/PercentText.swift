@@ -2,7 +2,7 @@ import NIOCore
 
 /// Percent-encoding of paths and queries (RFC 3986 §2.1), over bytes: keys need not be text.
 enum PercentText {
-    /// The bytes that `text` stands for; nil when a percent sign is not followed by two hexadecimal digits.
+    /// Decodes `text`. Returns nil if a percent sign is not followed by two hexadecimal digits.
     static func decode(_ text: Substring, plusIsSpace: Bool = false) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.utf8.count)

@@ -18,7 +18,7 @@ extension PiecewiseBody {
         return buffer
     }
 
-    /// The length of the body, which only encoding it can tell.
+    /// Computes the length of the body, which requires encoding all of it.
     func encodedBytes() async -> Int {
         var buffer = ByteBuffer()
         var bytes = 0

@@ -3,18 +3,18 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The part of a target behind the question mark: names with values. Pure value.
+/// The parameters in the query string of a URL. Pure value.
 struct Query {
-    /// Names and values that are read at most; more are refused.
+    /// The maximum number of parameters. A query with more is refused.
     static let itemsMax = 64
 
     private var items: [(name: String, value: ByteBuffer)] = []
 
-    /// One without items.
+    /// Creates an empty query.
     init() {}
 
-    /// Reads `a=1&b=2`; of equal names the last counts.
-    /// - Throws: 400 for bad escapes and too many items.
+    /// Parses `a=1&b=2`. If a name is repeated, its last value is used.
+    /// - Throws: 400 for invalid escapes or too many parameters.
     init(_ text: Substring) throws(Refusal) {
         for item in text.split(separator: "&") {
             guard self.items.count < Self.itemsMax else {
@@ -29,11 +29,11 @@ struct Query {
         }
     }
 
-    /// The value of that name as it is, for what need not be text; nil when there is none.
+    /// The raw bytes of a parameter, which need not be UTF-8. Nil if it is absent.
     func bytes(_ name: String) -> ByteBuffer? { self.items.last { $0.name == name }?.value }
 
-    /// The value of that name as text; nil when there is none.
-    /// - Throws: 400 when it is not UTF-8, so that no other text takes its place.
+    /// The value of a parameter as text, or nil if it is absent.
+    /// - Throws: 400 if it is not valid UTF-8, because repairing it would substitute a different text.
     func text(_ name: String) throws(Refusal) -> String? {
         guard let bytes = self.bytes(name) else { return nil }
         guard let text = String(validating: bytes.readableBytesView, as: UTF8.self) else {
@@ -42,11 +42,11 @@ struct Query {
         return text
     }
 
-    /// How many replicas the request asks for under that name.
-    /// - Throws: 400 for anything but a number from 1 on, `one`, `quorum`, `all` and `default`.
+    /// Parses a parameter as a quorum size.
+    /// - Throws: 400 unless it is a positive number, `one`, `quorum`, `all` or `default`.
     func size(_ name: String) throws(Refusal) -> QuorumSize {
         guard let text = try self.text(name) else { return .standard }
-        // For these, zero is what Riak says for none.
+        // In Riak, zero means that these parameters set no requirement.
         if text == "0", ["pr", "pw", "dw", "rw", "node_confirms"].contains(name) { return .standard }
         guard let size = QuorumSize(parsing: text) else {
             throw .badRequest("invalid \(name)=\(text.prefix(40)): expected \(QuorumSize.parsedForms)")
@@ -54,7 +54,7 @@ struct Query {
         return size
     }
 
-    /// A duration in the forms of the command line; nil when there is none.
+    /// Parses a parameter as a duration in the command line's syntax. Returns nil if it is absent.
     func duration(_ name: String) throws(Refusal) -> TimeSpan? {
         guard let text = try self.text(name) else { return nil }
         guard let span = TimeSpan(parsing: text) else {
@@ -63,7 +63,7 @@ struct Query {
         return span
     }
 
-    /// Whether the request says so under that name; `standard` when it says nothing.
+    /// Parses a Boolean parameter. Returns `standard` if it is absent or `default`.
     func flag(_ name: String, standard: Bool = false) throws(Refusal) -> Bool {
         switch try self.text(name) {
         case nil, "default": standard
@@ -73,7 +73,7 @@ struct Query {
         }
     }
 
-    /// A whole number in a range; nil when there is none.
+    /// Parses a parameter as an integer in `range`. Returns nil if it is absent.
     func integer(_ name: String, in range: ClosedRange<Int>) throws(Refusal) -> Int? {
         guard let text = try self.text(name) else { return nil }
         guard let number = Int(text), range.contains(number) else {

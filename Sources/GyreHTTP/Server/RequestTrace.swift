@@ -4,17 +4,17 @@ import HTTPTypes
 import HummingbirdCore
 import Tracing
 
-/// Takes the trace of a request from its `traceparent` and gives it a span, for what the request asks of the node. Sendable.
+/// Creates a span for a request from its `traceparent` header, and propagates the trace to the node. Sendable.
 ///
-/// A request without the header, with one that cannot be read, or with a trace that nobody samples is served as ever.
+/// A request is served without tracing if the header is missing or invalid, or if the trace is not sampled.
 struct RequestTrace: Sendable {
-    /// Keeps spans; without one the client's trace is only passed on.
+    /// Records the spans. If it is nil, the client's trace context is only propagated.
     let tracer: FileTracer?
 
     /// The trace of the request that this task serves.
     static var current: TraceContext? { InstrumentationContext.current?.trace }
 
-    /// Serves a request inside its span; a refusal ends the span as the answer that it becomes.
+    /// Runs `body` inside the request's span. If it throws a refusal, the span ends with the refusal's status.
     func around(_ request: Request, _ body: () async throws -> Answer) async throws -> Answer {
         guard let text = request.headers[.traceparent], let trace = TraceContext(traceparent: text), trace.isSampled
         else { return try await body() }
@@ -41,7 +41,7 @@ struct RequestTrace: Sendable {
 
     private static func end(_ span: FileSpan, _ answer: Answer) {
         span.attributes["http.response.status_code"] = Int64(answer.status.code)
-        // As OpenTelemetry's conventions for servers say: what a client did wrong is no error of the server.
+        // In OpenTelemetry's conventions, a client error (4xx) does not mark a server span as failed.
         if answer.status.code >= 500 { span.setStatus(SpanStatus(code: .error)) }
         span.end()
     }

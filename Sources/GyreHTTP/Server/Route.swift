@@ -3,13 +3,13 @@ import GyreMessages
 import HTTPTypes
 import NIOCore
 
-/// What a path names. Pure value.
+/// The resource that a URL path refers to. Pure value.
 enum Route: Equatable {
     /// `/buckets/B/keys/K`.
     case object(ObjectName)
     /// `/types/T/buckets/B/datatypes/K` or `…/keys/K`, and the older `/buckets/B/counters/K`.
     case typed(ObjectName, DataType)
-    /// `/types/T/buckets/B/datatypes`, where new keys are made up.
+    /// `/types/T/buckets/B/datatypes`. A `POST` here generates a key.
     case newTyped(BucketName, DataType)
     /// `/types/T/props`.
     case typeProperties(DataType)
@@ -19,7 +19,7 @@ enum Route: Equatable {
     case buckets
     /// `/buckets/B/props`.
     case properties(BucketName)
-    /// `/riak/B`, the older path of a bucket: its properties, its keys, and where new keys are made up.
+    /// `/riak/B`, the legacy path for a bucket's properties, its key listing, and writes with a generated key.
     case oldBucket(BucketName)
     /// `/v1/explain/B/K` and `/v1/explain?bucket=B&key=K`.
     case explain(ObjectName)
@@ -29,15 +29,16 @@ enum Route: Equatable {
     case bucketPage
     /// `/v1/keys?bucket=B`.
     case keyPage(BucketName)
-    /// `/v1/key?bucket=B&key=K`. In the query, since browsers take `.` and `..` out of a path, however they are escaped.
+    /// `/v1/key?bucket=B&key=K`. The names are in the query because browsers remove `.` and `..` from a path, even when
+    /// they are escaped.
     case keyDocument(ObjectName)
-    /// `/v1/changes`, with `?bucket=B` or for all.
+    /// `/v1/changes`, for all buckets or, with `?bucket=B`, for one.
     case changes(BucketName?)
     /// `/v1/usage` and the like.
     case panel(Panel)
     /// `/v1/repair/ID`.
     case repairProgress(String)
-    /// A path that is always the same, by its last word; the empty one is the status page.
+    /// A path without variable parts.
     case fixed(Fixed)
 
     /// The paths without variables.
@@ -53,11 +54,11 @@ enum Route: Equatable {
         case repair = "/v1/repair"
         case openAPI = "/openapi.json"
 
-        /// Whether supervisors and balancers ask it to find out if the node is there.
+        /// Whether this is a health probe for supervisors and load balancers.
         var isProbe: Bool { self == .ping || self == .healthz || self == .readyz }
     }
 
-    /// Whether it takes no other methods than `GET` and `HEAD`.
+    /// Whether the route allows only `GET` and `HEAD`.
     var isOnlyRead: Bool {
         switch self {
         case .typeProperties, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel, .changes: true
@@ -66,8 +67,8 @@ enum Route: Equatable {
         }
     }
 
-    /// Reads the path of a request, and for some paths the names in its query.
-    /// - Throws: 404 for what is not there, 400 for bad escapes and names above their limits.
+    /// Parses the path of a request. Some routes take the bucket and key from the query.
+    /// - Throws: 404 for an unknown path, or 400 for invalid escapes and names that are too long.
     init(path: Substring, _ query: Query = Query()) throws(Refusal) {
         if let fixed = Fixed(rawValue: String(path)) {
             self = .fixed(fixed)
@@ -87,14 +88,14 @@ enum Route: Equatable {
             }
             words.removeFirst(2)
         }
-        // A slash at the end says nothing, unless it stands behind the beginning of a key: there it is a part of the key.
+        // Ignore a trailing slash, unless it follows a non-empty key, in which case it is part of the key.
         let keyIndex = words.first == "riak" ? 2 : 3
         if words.count <= keyIndex + 1, words.last?.isEmpty ?? false { words.removeLast() }
         switch (words.first, words.count) {
         case ("buckets", 1), ("riak", 1): self = .buckets
         case ("buckets", 3) where words[2] == "keys": self = .keys(try Self.bucket(words[1]))
         case ("buckets", 3) where words[2] == "props": self = .properties(try Self.bucket(words[1]))
-        // A key may contain slashes that nobody escaped, also at its end.
+        // A key may contain unescaped slashes, even at its end.
         case ("buckets", 4...) where words[2] == "keys" && type == nil:
             self = .object(try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true))
         case ("buckets", 4...) where words[2] == "keys" || words[2] == (type == nil ? "counters" : "datatypes"):
@@ -133,7 +134,7 @@ enum Route: Equatable {
         return route
     }
 
-    /// - Parameter plusIsSpace: as in Riak, whose clients write a space so in paths as well.
+    /// - Parameter plusIsSpace: Whether `+` decodes to a space. Riak clients use that encoding even in paths.
     private static func bytes(_ word: Substring, plusIsSpace: Bool) throws(Refusal) -> ByteBuffer {
         guard let bytes = PercentText.decode(word, plusIsSpace: plusIsSpace) else {
             throw .badRequest("a percent sign in the path is not followed by two hexadecimal digits")

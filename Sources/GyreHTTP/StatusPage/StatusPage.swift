@@ -1,8 +1,9 @@
 import HTTPTypes
 
-/// The status page: one document with its style and its script inside, so that the one executable serves it without a file.
+/// The status page: a single HTML document with inline styles and scripts, so that the executable needs no external
+/// files.
 enum StatusPage {
-    /// The page. It may load nothing from elsewhere, and nothing may frame it.
+    /// The response with the page. Its security policy forbids external resources and framing.
     static let answer: Answer = {
         var answer = Answer(.ok, "text/html; charset=utf-8", StatusPage.document)
         answer.fields[.contentSecurityPolicy] =
@@ -13,7 +14,7 @@ enum StatusPage {
         return answer
     }()
 
-    /// The files beside this one, which the build puts into the program.
+    /// The page, assembled from the files in this directory, which the build embeds in the executable.
     private static var document: String {
         func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
         return text(PackageResources.page_html)
@@ -24,7 +25,7 @@ enum StatusPage {
 }
 
 extension String {
-    /// With the first occurrence of `mark` replaced; the mark must be there.
+    /// Replaces the first occurrence of `mark`, which must be present.
     fileprivate func replacingOnce(_ mark: String, with text: String) -> String {
         guard let range = self.firstRange(of: mark) else { preconditionFailure("no \(mark) in the page") }
         return self[..<range.lowerBound] + text + self[range.upperBound...]
