@@ -1,42 +1,42 @@
 import Glibc
 import GyreSystem
 
-/// What was found in the files of an audit log.
+/// The result of verifying the files of an audit log.
 package struct AuditReport: Hashable, Sendable {
-    /// Something that is not as the log has written it, and where.
+    /// An inconsistency in the log, and its location.
     package struct Finding: Hashable, Sendable {
-        /// What it is.
         package enum Kind: Hashable, Sendable {
-            /// The event with this number was changed, or the lines before the place were put together from two logs.
+            /// The event with this sequence number was modified, or lines from two logs were spliced together here.
             case changed(UInt64)
-            /// The events with these numbers are not there.
+            /// The events with these sequence numbers are missing.
             case missing(ClosedRange<UInt64>)
-            /// The numbers begin anew: what was before was removed, or moved where the node could not find it when it started.
+            /// The sequence numbers restart. The earlier log was deleted, or moved where the node could not find it at
+            /// startup.
             case begunAnew
-            /// A line that never was whole, because the node or the disk failed while it was written. Its event is missing, and nothing else.
+            /// An incomplete line, left by a node or disk failure during the write. Only the event on this line is
+            /// lost.
             case cut
         }
 
-        /// What it is.
         package let kind: Kind
-        /// The file.
         package let file: String
-        /// The line, from 1 on.
+        /// The line number, starting at 1.
         package let line: Int
     }
 
-    /// The numbers of the first and last event; nil when there is none.
+    /// The sequence numbers of the first and last events. Nil if the log is empty.
     package internal(set) var events: ClosedRange<UInt64>?
-    /// Whole lines.
+    /// The number of complete lines.
     package internal(set) var lines = 0
-    /// The hash of the last line. No line vouches for that one yet; whoever keeps its hash elsewhere can.
+    /// The hash of the last line. No later line protects that line yet, but an operator can do so by storing this hash
+    /// elsewhere.
     package internal(set) var lastHash = AuditLink.start.hash
-    /// In the order of the events, the first `findingsMax` of them.
+    /// The first `findingsMax` findings, in log order.
     package internal(set) var findings: [Finding] = []
-    /// More findings say nothing new.
+    /// Findings beyond this number are dropped, because they add no information.
     package static let findingsMax = 100
 
-    /// Whether nobody has changed anything. Lines that a crash has cut are no change.
+    /// Whether the log is free of tampering. Lines truncated by a crash do not count as tampering.
     package var isWhole: Bool { self.findings.allSatisfy { $0.kind == .cut } }
 
     mutating func add(_ kind: Finding.Kind, _ file: String, _ line: Int) {
@@ -46,8 +46,8 @@ package struct AuditReport: Hashable, Sendable {
 }
 
 extension AuditLog {
-    /// Follows the chain through files of one log, given in any order. Blocks for the disk.
-    /// - Throws: `AuditError` when a file cannot be read or has nothing of an audit log in it.
+    /// Verifies the hash chain across the files of one log, which may be given in any order. Blocks on disk I/O.
+    /// - Throws: `AuditError` if a file cannot be read or is not an audit log.
     package static func verify(_ paths: [String]) throws(AuditError) -> AuditReport {
         var files: [(begin: String, path: String)] = []
         for path in paths {
@@ -58,7 +58,7 @@ extension AuditLog {
                 begin = AuditLine.read(line) == nil ? nil : AuditLine.time(of: line)
                 return begin == nil
             }
-            // By their time and not by their numbers, which may begin anew.
+            // Files are ordered by timestamp, because sequence numbers can restart.
             if let begin {
                 files.append((begin, path))
             } else if !isEmpty {
@@ -77,12 +77,12 @@ extension AuditLog {
     }
 }
 
-/// The chain so far. Pure value.
+/// The state of the verification after the lines read so far. Pure value.
 private struct AuditChain {
     private(set) var report = AuditReport()
     private var last: AuditLink?
     private var lastPlace = (file: "", line: 0)
-    /// Lines that are none, and came after `last`.
+    /// The unparsable lines that follow `last`.
     private var broken: [(file: String, line: Int)] = []
 
     mutating func follow(_ line: ArraySlice<UInt8>, _ file: String, _ number: Int) {
@@ -92,7 +92,7 @@ private struct AuditChain {
         }
         let expected = self.last.map { $0.sequence + 1 } ?? link.sequence
         if link.sequence == expected, self.last == nil || before == self.last?.hash {
-            // Its predecessor is the one that it was when it was written, so that what is between them never counted.
+            // The chain is intact, so any unparsable lines in between were never part of it.
             self.end()
         } else if link.sequence == 1 {
             self.end()
@@ -100,7 +100,7 @@ private struct AuditChain {
         } else if link.sequence > expected {
             self.noteGap(expected...link.sequence - 1, file, number)
         } else {
-            // This line knows the hash that the last one had.
+            // This line records the hash that the previous line originally had.
             self.report.add(.changed(expected - 1), self.lastPlace.file, self.lastPlace.line)
         }
         self.broken = []
@@ -112,7 +112,8 @@ private struct AuditChain {
         self.report.events = first...max(self.report.events?.upperBound ?? link.sequence, link.sequence)
     }
 
-    /// As many lines that cannot be read as events that are missing are those events, changed beyond recognition.
+    /// Reports a gap in the sequence. If the gap contains one unparsable line for each missing event, those events are
+    /// reported as changed instead of missing.
     private mutating func noteGap(_ missing: ClosedRange<UInt64>, _ file: String, _ number: Int) {
         guard !self.broken.isEmpty, missing.count == self.broken.count else {
             return self.report.add(.missing(missing), file, number)
@@ -122,17 +123,18 @@ private struct AuditChain {
         }
     }
 
-    /// What is broken at the end, or before a line that continues the chain, was cut off.
+    /// Reports the pending unparsable lines as truncated. Call this at the end of the log, or before a line that
+    /// continues the chain.
     mutating func end() {
         for place in self.broken { self.report.add(.cut, place.file, place.line) }
         self.broken = []
     }
 }
 
-/// Reads a file line by line, in as much memory as a line takes.
+/// Reads a file line by line, using bounded memory.
 private enum AuditLines {
-    /// Calls `body` with each line that is not empty and its number, until that says false. Of a line that is longer than any of a log it sees
-    /// the beginning.
+    /// Calls `body` with each non-empty line and its number, until `body` returns false. If a line is too long for an
+    /// audit log, `body` may receive only its beginning.
     static func each(
         of path: String, _ body: (ArraySlice<UInt8>, _ number: Int) -> Bool
     ) throws(AuditError) {

@@ -1,12 +1,12 @@
-/// Something that somebody did or tried to do. Pure value.
+/// An action that a client performed or attempted. Pure value.
 ///
-/// There is no place in it for a value or a secret. `operation` is the name of a command and never its arguments.
+/// An event never contains a value or a secret. `operation` is the name of a command, without its arguments.
 package struct AuditEvent: Hashable, Sendable {
-    /// What kind of event it is; a log has those that it is set to have.
+    /// The kind of event. A log records only the categories that are enabled.
     package enum Category: String, Hashable, Sendable, CaseIterable {
-        /// Somebody logged in, or failed to.
+        /// A successful or failed login.
         case auth
-        /// Somebody asked for what they may not do.
+        /// A request that was denied for lack of permission.
         case denied
         /// Users, members, buckets or the log itself were changed.
         case admin
@@ -16,30 +16,27 @@ package struct AuditEvent: Hashable, Sendable {
         case write
     }
 
-    /// The kind.
     package var category: Category
-    /// Who it was, or claimed to be; nil when nobody said so, or named no user that there is.
+    /// The authenticated or claimed user. Nil if the client gave no name, or the name of a user that does not exist.
     package var user: AuditText?
     /// The client's address, and its port.
     package var address: String
-    /// What the client was connected to, such as `resp`.
+    /// The listener that the client connected to, such as `resp`.
     package var listener: String
     /// The name of the command.
     package var operation: String
-    /// The bucket.
     package var bucket: AuditText?
-    /// The key. Only a log that was asked for keys writes it.
+    /// The key. It is written only if the log is configured to include keys.
     package var key: AuditText?
-    /// What else it was about, such as the user that was changed or the node that was removed.
+    /// Any other target of the operation, such as the user that was changed or the node that was removed.
     package var subject: AuditText?
     /// What was done to the subject, such as `grant read:carts`.
     package var change: AuditText?
-    /// What came of it: `ok`, or the first word of the refusal.
+    /// The outcome: `ok`, or the first word of the error.
     package var result: String
-    /// Whether it came over the node's own socket, which only those can use who own the node's files.
+    /// Whether the request arrived on the node's local socket, which only the owner of the node's files can use.
     package var isFromOwner: Bool
 
-    /// Joins the parts.
     package init(
         _ category: Category, user: AuditText? = nil, address: String, listener: String, operation: String,
         bucket: AuditText? = nil, key: AuditText? = nil, subject: AuditText? = nil, result: String,
@@ -57,12 +54,12 @@ package struct AuditEvent: Hashable, Sendable {
         self.isFromOwner = isFromOwner
     }
 
-    /// A command that there is not is named as the client has named it.
+    /// Truncates long text. This is needed because an unknown command is logged under the name that the client sent.
     private static func short(_ text: String) -> String {
         text.utf8.count <= AuditText.bytesMax ? text : AuditText(text).text
     }
 
-    /// Bytes it takes in memory and in the log, about.
+    /// The approximate size of the event, in memory and in the log.
     var bytes: Int {
         let texts = [self.user, self.bucket, self.key, self.subject, self.change].reduce(0) {
             $0 + ($1?.text.utf8.count ?? 0)

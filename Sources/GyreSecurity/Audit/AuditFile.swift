@@ -1,19 +1,18 @@
 import Glibc
 import GyreSystem
 
-/// Why the audit log cannot be written or read, in words for a person.
+/// A failure to write or read the audit log, with a human-readable message.
 package struct AuditError: Error, Hashable, CustomStringConvertible {
-    /// The whole message.
     package let description: String
 
     init(_ description: String) { self.description = description }
     init(_ failure: FileError) { self.description = failure.description }
 }
 
-/// The file that lines go to, and those that it becomes: `PATH.1` is the one before it, and so on.
+/// The current log file and its rotated predecessors, of which `PATH.1` is the newest.
 ///
-/// Every file ends with a whole line or is continued behind a cut one, so that the chain goes on after a crash, in the next file and in the next
-/// process. Not `Sendable`: one owner at a time.
+/// If a file ends with a truncated line, writing resumes on a new line after it. The hash chain therefore continues
+/// across crashes, rotations and restarts. Not `Sendable`: it has one owner at a time.
 final class AuditFile {
     private let path: String
     private let bytesMax: Int
@@ -21,9 +20,9 @@ final class AuditFile {
     private var descriptor: Int32 = -1
     private var identity: (device: dev_t, inode: ino_t) = (0, 0)
     private var bytes = 0
-    /// Above this size it is rotated.
+    /// The size above which the file is rotated.
     private var rotationBytes: Int
-    /// The last whole line.
+    /// The sequence number and hash of the last complete line.
     private(set) var last = AuditLink.start
 
     init(path: String, bytesMax: Int, filesMax: Int) {
@@ -35,24 +34,25 @@ final class AuditFile {
 
     deinit { self.close() }
 
-    /// Gives the file back to whoever wants to move or remove it; the next line opens what is there then.
+    /// Closes the file, so that another program can move or delete it. The next write opens the path again.
     func close() {
         if self.descriptor >= 0 { Self.unlockAndClose(self.descriptor) }
         self.descriptor = -1
     }
 
-    /// A process that is being started has a copy of the descriptor for a moment, and with it the lock.
+    /// Unlocks explicitly, because a child process that is being spawned briefly shares the descriptor and its lock.
     private static func unlockAndClose(_ descriptor: Int32) {
         flock(descriptor, LOCK_UN)
         Glibc.close(descriptor)
     }
 
-    /// Opens the file unless it is open and still has its name: lines to a file that was removed would be lost without a word.
+    /// Opens the file, unless it is already open and the path still refers to it. Lines written to a deleted file would
+    /// be lost silently.
     func prepare() throws(FileError) {
         if self.descriptor >= 0 {
             var status = stat()
             if stat(self.path, &status) == 0, (status.st_dev, status.st_ino) == self.identity {
-                // Whoever rotates logs by copying them cuts this one off.
+                // An external log rotation may have copied and truncated the file.
                 self.bytes = Int(status.st_size)
                 return
             }
@@ -61,11 +61,11 @@ final class AuditFile {
         try self.open()
     }
 
-    /// Appends whole lines, of which `link` is the last. None of them is there when this throws.
+    /// Appends complete lines. `link` identifies the last of them. If this throws, none of the lines was appended.
     func append(_ lines: [UInt8], upTo link: AuditLink) throws(FileError) {
         if self.bytes > 0, self.bytes + lines.count > self.rotationBytes { try self.rotate() }
         do throws(FileError) { try FileBytes.write(lines, to: self.descriptor, path: self.path) } catch {
-            // What cannot be taken back is found when the file is opened again.
+            // If the partial write cannot be undone, close the file. Reopening it detects the leftover bytes.
             if ftruncate(self.descriptor, off_t(self.bytes)) != 0 { self.close() }
             throw error
         }
@@ -73,7 +73,7 @@ final class AuditFile {
         self.last = link
     }
 
-    /// Puts all lines on the disk.
+    /// Syncs the file to disk.
     func sync() throws(FileError) {
         guard fsync(self.descriptor) == 0 else {
             let failure = FileError("sync", self.path)
@@ -82,11 +82,11 @@ final class AuditFile {
         }
     }
 
-    // MARK: - Files one after the other
+    // MARK: - Rotation
 
-    /// Sees that a directory that lets nobody rename a file is no reason to stop writing.
+    /// Rotates the files. If the file cannot be renamed, writing continues in it.
     private func rotate() throws(FileError) {
-        // A later line that is on the disk must not follow one that is not.
+        // Sync first, so that a line in the new file is never durable before an earlier line.
         try self.sync()
         for place in stride(from: self.filesMax - 2, to: 0, by: -1) {
             _ = rename("\(self.path).\(place)", "\(self.path).\(place + 1)")
@@ -115,7 +115,7 @@ final class AuditFile {
             self.identity = (status.st_dev, status.st_ino)
             self.bytes = Int(status.st_size)
             try self.continueChain(descriptor)
-            // Else the file itself could be gone after a power cut, with lines in it that were synced.
+            // Sync the directory. Otherwise a power failure could lose the file, including its synced lines.
             try Directories.sync(Directories.parent(of: self.path))
         } catch {
             Self.unlockAndClose(descriptor)
@@ -127,7 +127,8 @@ final class AuditFile {
 
     // MARK: - The chain
 
-    /// Finds the line that the next one follows. This process knows it, unless it has just started or could not take back what it wrote.
+    /// Finds the line that the next line must link to. `last` is already correct, unless the process has just started
+    /// or failed to undo a write.
     private func continueChain(_ descriptor: Int32) throws(FileError) {
         let found = try Self.lastLine(descriptor, bytes: self.bytes, self.path)
         if let link = found.link {
@@ -152,8 +153,11 @@ final class AuditFile {
         return try Self.lastLine(descriptor, bytes: bytes, self.path).link ?? .start
     }
 
-    /// The last line that is whole, looked for in more and more of the file's end, and whether the file ends with the end of a line. Without
-    /// one, the file is still ours if it is empty or has nothing but the beginning of a line, or the zeros that a power cut leaves of it.
+    /// Searches backward from the end of the file for the last complete line.
+    ///
+    /// `isEnded` is true if the file is empty or ends with a newline. `isOurs` is true if the file is an audit log. A
+    /// file without a complete line qualifies if it is empty, contains only the start of a line, or contains the zeros
+    /// that a power failure leaves.
     private static func lastLine(
         _ descriptor: Int32, bytes: Int, _ path: String
     ) throws(FileError) -> (link: AuditLink?, isEnded: Bool, isOurs: Bool) {

@@ -2,19 +2,19 @@ import Crypto
 import GyreBase
 import GyreSystem
 
-/// A place in the chain of lines: the number of a line and the hash of its bytes. Pure value.
+/// A position in the hash chain: the sequence number and the hash of a line. Pure value.
 struct AuditLink: Hashable, Sendable {
-    /// Before the first line of all.
+    /// The position before the first line.
     static let start = AuditLink(sequence: 0, hash: String(repeating: "0", count: 64))
 
     let sequence: UInt64
-    /// SHA-256 of the line without its end, in hexadecimal.
+    /// The SHA-256 of the line without its newline, in hexadecimal.
     let hash: String
 }
 
-/// The form of a line: one JSON document that begins with its number and ends with the hash of the line before.
+/// The line format: one JSON document that begins with its sequence number and ends with the hash of the previous line.
 enum AuditLine {
-    /// No line is longer: a key of 4 KiB may need six times as much, and everything else has limits, too.
+    /// The maximum length of a line. Escaping can expand a 4 KiB key sixfold, and all other fields are bounded too.
     static let bytesMax = 64 << 10
 
     private static let start = Array(#"{"seq":"#.utf8)
@@ -22,8 +22,8 @@ enum AuditLine {
     private static let end = Array(#""}"#.utf8)
     private static let hashBytes = 64
 
-    /// Appends a line to `lines`, and returns its place.
-    /// - Parameter fields: names and values; nil for those that the event does not have.
+    /// Appends a line to `lines`, and returns its position in the chain.
+    /// - Parameter fields: Names and values. Fields with a nil value are omitted.
     static func append(
         _ fields: [(String, String?)], count: UInt64? = nil, time: WallTime, after link: AuditLink,
         to lines: inout [UInt8]
@@ -49,7 +49,8 @@ enum AuditLine {
         return AuditLink(sequence: sequence, hash: hash)
     }
 
-    /// What a line says of itself and of the one before; nil for what is no whole line of this log.
+    /// Returns a line's position in the chain and the hash that it records for the previous line. Returns nil if it is
+    /// not a complete audit line.
     static func read(_ line: some BidirectionalCollection<UInt8>) -> (link: AuditLink, before: String)? {
         guard line.starts(with: self.start) else { return nil }
         let tail = Array(line.suffix(self.before.count + self.hashBytes + self.end.count))
@@ -61,19 +62,20 @@ enum AuditLine {
         return (AuditLink(sequence: sequence, hash: hexadecimal(SHA256.hash(data: Array(line)))), before)
     }
 
-    /// When a line was written, as it says itself; empty for what is none.
+    /// The timestamp recorded in a line, or an empty string if it has none.
     static func time(of line: some Collection<UInt8>) -> String {
         let rest = line.drop { $0 != UInt8(ascii: ",") }.dropFirst(#","time":""#.utf8.count)
         return String(decoding: rest.prefix { $0 != UInt8(ascii: "\"") }, as: UTF8.self)
     }
 
-    /// Whether a file without a whole line can be one of ours.
+    /// Whether a file that has no complete line could be the start of an audit log.
     static func isBeginning(_ bytes: [UInt8]) -> Bool {
         let head = bytes.prefix(self.start.count)
         return self.start.starts(with: head) || head.allSatisfy { $0 == 0 }
     }
 
-    /// As JSON wants it, and without anything that ends a line, moves a cursor or turns the direction of the text around it.
+    /// Escapes text for JSON. Also escapes characters that could break the line, move a terminal's cursor or change the
+    /// text direction.
     private static func appendEscaped(_ text: String, to lines: inout [UInt8]) {
         let isPlain = text.utf8.allSatisfy {
             (32..<127).contains($0) && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\")
@@ -105,7 +107,7 @@ enum AuditLine {
 }
 
 extension AuditEvent {
-    /// In the order in which a line has them.
+    /// The event's fields, in the order in which they are written.
     func fields(node: String, hasKey: Bool) -> [(String, String?)] {
         [
             ("node", node), ("category", self.category.rawValue), ("user", self.user?.text), ("address", self.address),

@@ -3,36 +3,34 @@ import GyreBase
 import GyreSystem
 import Synchronization
 
-/// What an operator says about the audit log.
+/// The configuration of the audit log.
 package struct AuditOptions: Sendable {
-    /// The file.
     package var path: String
-    /// The node's name, which every line has.
+    /// The node's name, which is included in every line.
     package var node: String
     /// Above this size the file becomes `PATH.1` and a new one begins.
     package var bytesMax = 64 << 20
-    /// Files that are kept, this one included; the oldest goes.
+    /// The number of files to keep, including the current one. The oldest file is deleted first.
     package var filesMax = 10
     /// Whether keys are written.
     package var hasKeys = false
-    /// What may wait in memory to be written.
+    /// The maximum total size of the events that are queued in memory.
     package var waitingBytesMax = 16 << 20
 
-    /// The smallest file: it holds some lines at least.
+    /// The smallest allowed `bytesMax`. It leaves room for at least a few lines.
     package static let bytesLeast = 64 << 10
 
-    /// Defaults for a node's log in that file.
     package init(path: String, node: String) {
         self.path = path
         self.node = node
     }
 }
 
-/// What became of the events so far.
+/// The counters of the audit log.
 package struct AuditFigures: Hashable, Sendable {
-    /// Lines in the file.
+    /// The number of lines written.
     package var written: UInt64 = 0
-    /// Events without a line, because too many waited. A line says how many.
+    /// The number of events dropped because the queue was full. The log records this count in a line.
     package var dropped: UInt64 = 0
     /// Commands that were refused because their line could not be written.
     package var refused: UInt64 = 0
@@ -40,21 +38,22 @@ package struct AuditFigures: Hashable, Sendable {
     package var isFailing = false
 }
 
-/// Who did what, one JSON line an event, each with the hash of the line before it.
+/// The audit log. Each event is one JSON line that includes the hash of the previous line.
 ///
-/// `note` and `record` take no longer than it takes to put an event into a buffer, so they are for event loops. A queue of the log's own writes.
-/// While the file cannot be written, events wait and then are dropped and counted, the log looks again every second, and whoever was given as
-/// `onChange` hears of it once.
+/// `note` and `record` only add the event to a buffer, so they are safe to call on an event loop. A dedicated dispatch
+/// queue writes the file. While the file cannot be written, events are buffered up to a limit and then dropped and
+/// counted. The log retries every second, and reports the failure to `onChange` once.
 ///
-/// **An administrator's command fails when its line cannot be written**, since whoever fills the disk could otherwise do everything unseen. It
-/// does not fail when it came over the node's own socket: that is where somebody frees the disk or takes a stolen user's rights away, and who
-/// can open the socket could change the files anyway. Its line is written as soon as that works again.
+/// **An administrative command fails if its line cannot be written.** Otherwise an attacker who fills the disk could
+/// act without being logged. Commands on the node's local socket are exempt, because operators need them to free disk
+/// space or revoke a compromised user, and anyone who can open that socket could change the files anyway. Their lines
+/// are written when the file is writable again.
 ///
-/// Sendable: a lock guards the buffer, and everything else is touched on the queue.
+/// Sendable: a lock protects the buffer, and all other state is accessed only on the queue.
 package final class AuditLog: Sendable {
     private struct State {
         var entries: [AuditEntry] = []
-        /// Of all that is not in the file yet, also of what the writer has taken.
+        /// The size of all unwritten events, including those already handed to the writer.
         var bytes = 0
         var dropped: UInt64 = 0
         var isScheduled = false
@@ -63,19 +62,21 @@ package final class AuditLog: Sendable {
         var figures = AuditFigures()
     }
 
-    /// What commands may take beyond `waitingBytesMax`: reads and writes must not crowd them out.
+    /// Space beyond `waitingBytesMax` that is reserved for commands, so that read and write events cannot crowd them
+    /// out.
     private static let reservedBytes = 1 << 20
 
-    /// Whether events may bring their keys; without that, it is no use to copy them.
+    /// Whether keys are logged. If not, callers need not copy keys into events.
     package let hasKeys: Bool
     private let waitingBytesMax: Int
     private let queue = DispatchQueue(label: "gyre.audit")
     private let writer: AuditWriter
     private let state = Mutex(State())
 
-    /// Opens the file and continues the chain in it.
-    /// - Parameter onChange: called on the log's queue with the reason when the file can no longer be written, and with nil when it can again.
-    /// - Throws: `AuditError` when it cannot be opened, or is something else than an audit log.
+    /// Opens the file and continues its hash chain.
+    /// - Parameter onChange: Called on the log's queue with the error when writing starts to fail, and with nil when it
+    ///   recovers.
+    /// - Throws: `AuditError` if the file cannot be opened or is not an audit log.
     package init(
         _ options: AuditOptions, onChange: @escaping @Sendable (AuditError?) -> Void
     ) throws(AuditError) {
@@ -90,19 +91,19 @@ package final class AuditLog: Sendable {
         self.append(AuditEntry(.logEvent("opened"), answer: nil))
     }
 
-    /// What became of the events so far.
+    /// The current counters.
     package var figures: AuditFigures { self.state.withLock { $0.figures } }
 
-    /// Writes an event soon; drops it when too many wait.
+    /// Queues an event for writing, or drops it if the queue is full.
     package func note(_ event: AuditEvent) { self.append(AuditEntry(.event(event), answer: nil)) }
 
-    /// Writes an event and syncs it to the disk before `then` is called, on the log's queue or at once. To be called before the command takes
-    /// effect, which it must not do if there is an error.
+    /// Writes an event and syncs it to disk, then calls `then`, either on the log's queue or immediately. Call this
+    /// before executing a command, and do not execute the command if `then` receives an error.
     package func record(_ event: AuditEvent, then: @escaping @Sendable (AuditError?) -> Void) {
         self.append(AuditEntry(.event(event), answer: then))
     }
 
-    /// The same for callers that can wait.
+    /// The async form of `record(_:then:)`.
     package func record(_ event: AuditEvent) async throws(AuditError) {
         let failure = await withCheckedContinuation { continuation in
             self.record(event) { continuation.resume(returning: $0) }
@@ -110,13 +111,13 @@ package final class AuditLog: Sendable {
         if let failure { throw failure }
     }
 
-    /// Opens the file anew, for a program that has renamed it.
+    /// Reopens the file after an external program has renamed it.
     package func reopen() {
         self.state.withLock { $0.mustReopen = true }
         self.queue.async { self.drain() }
     }
 
-    /// Writes what waits and gives the file back. Later events are dropped, and commands refused.
+    /// Writes the queued events and closes the file. Afterward, events are dropped and commands are refused.
     package func close() async {
         self.append(AuditEntry(.logEvent("closed"), answer: nil))
         self.state.withLock { $0.isClosed = true }
@@ -151,7 +152,7 @@ package final class AuditLog: Sendable {
             }
             state.entries.append(entry)
             state.bytes += entry.bytes
-            // While the file cannot be written the log looks again every second, but a command wants to know at once.
+            // A failing log retries only once a second, but a command needs an immediate result.
             guard !state.isScheduled || isCommand else { return .waits }
             state.isScheduled = true
             return .mustDrain

@@ -1,24 +1,22 @@
 package import NIOCore
 
-/// What a client has said, as a line of the audit log may have it. Pure value.
+/// Client-supplied bytes, sanitized for the audit log. Pure value.
 ///
-/// Bytes that are no text become `\xHH`, and a backslash is doubled, so that no two names look the same. What is too long is cut and ends with
-/// `…`: nobody shall push the other events out of the log with a few long names.
+/// Invalid UTF-8 bytes become `\xHH`, and a backslash is doubled, so that different names never look the same. Long
+/// text is truncated and ends with `…`, so that a client cannot push other events out of the log with a few long names.
 package struct AuditText: Hashable, Sendable {
-    /// Bytes of a name that are kept.
+    /// The number of bytes of a name that are kept.
     package static let bytesMax = 256
-    /// Bytes of a key that are kept, which is all of them.
+    /// The number of bytes of a key that are kept. This is enough for any key.
     package static let keyBytesMax = 4_096
 
-    /// Text, without any byte that is none.
+    /// The sanitized text.
     let text: String
 
-    /// Takes bytes from a client.
     package init(_ buffer: ByteBuffer, bytesMax: Int = AuditText.bytesMax) {
         self.init(bytes: buffer.readableBytesView, bytesMax: bytesMax)
     }
 
-    /// Takes a name that is text already.
     package init(_ text: String, bytesMax: Int = AuditText.bytesMax) {
         self.init(bytes: text.utf8, bytesMax: bytesMax)
     }
@@ -26,7 +24,7 @@ package struct AuditText: Hashable, Sendable {
     private init(bytes: some BidirectionalCollection<UInt8>, bytesMax: Int) {
         var kept = Array(bytes.prefix(bytesMax))
         let isCut = bytes.count > bytesMax
-        // Not in the middle of a character.
+        // Do not truncate in the middle of a character.
         if isCut, let start = kept.lastIndex(where: { $0 & 0xC0 != 0x80 }),
             kept.count - start < Self.length(kept[start])
         {
@@ -41,7 +39,7 @@ package struct AuditText: Hashable, Sendable {
         self.text = isCut ? text + "…" : text
     }
 
-    /// Bytes of a character that begins with `byte`.
+    /// The length of the UTF-8 sequence that begins with `byte`.
     private static func length(_ byte: UInt8) -> Int { byte < 0x80 ? 1 : byte < 0xE0 ? 2 : byte < 0xF0 ? 3 : 4 }
 
     private static func escaped(_ bytes: [UInt8]) -> String {

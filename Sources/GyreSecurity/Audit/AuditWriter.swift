@@ -1,17 +1,17 @@
 import GyreBase
 import GyreSystem
 
-/// An event on its way to the file, with the time at which it happened.
+/// A queued event and the time at which it happened.
 struct AuditEntry: Sendable {
     enum Content {
         case event(AuditEvent)
-        /// Something that the log says of itself.
+        /// An event of the log itself, such as `opened` or `dropped`.
         case logEvent(String, count: UInt64? = nil)
     }
 
     let content: Content
     let time = WallTime.current
-    /// Given for a command that waits until its line is on the disk.
+    /// The completion callback of a command that waits until its line is on disk.
     var answer: (@Sendable (AuditError?) -> Void)?
 
     init(_ content: Content, answer: (@Sendable (AuditError?) -> Void)?) {
@@ -28,13 +28,13 @@ struct AuditEntry: Sendable {
     }
 }
 
-/// Makes lines of events and writes them.
+/// Formats events as lines and writes them.
 ///
-/// `@unchecked Sendable`: touched on the queue of its log only, once that has been made.
+/// `@unchecked Sendable`: after initialization, it is accessed only on its log's queue.
 final class AuditWriter: @unchecked Sendable {
-    /// What one call of `write` has done.
+    /// The result of one call to `write`.
     struct Outcome {
-        /// Of the events that are no longer kept.
+        /// The size of the events that were removed from the queue.
         var bytes = 0
         var written: UInt64 = 0
         var refused: UInt64 = 0
@@ -47,7 +47,7 @@ final class AuditWriter: @unchecked Sendable {
     private let onChange: @Sendable (AuditError?) -> Void
     private var backlog: [AuditEntry] = []
     private var isFailing = false
-    /// Whether the log will look again by itself.
+    /// Whether a retry is scheduled.
     var hasTimer = false
 
     init(_ options: AuditOptions, onChange: @escaping @Sendable (AuditError?) -> Void) {
@@ -56,13 +56,13 @@ final class AuditWriter: @unchecked Sendable {
         self.onChange = onChange
     }
 
-    /// Whether something could not be written yet.
+    /// Whether any entries are still unwritten.
     var isWaiting: Bool { !self.backlog.isEmpty }
 
     func open() throws(FileError) { try self.file.prepare() }
     func close() { self.file.close() }
 
-    /// Writes what could not be written before, `entries`, and a line about those that were dropped.
+    /// Writes the backlog from earlier failures, then `entries`, then a line with the number of dropped events.
     func write(_ entries: [AuditEntry], dropped: UInt64) -> Outcome {
         self.backlog += entries
         self.noteDropped(dropped)
@@ -84,7 +84,8 @@ final class AuditWriter: @unchecked Sendable {
         return outcome
     }
 
-    /// One line for all that were dropped in one go, also when the file cannot be written for a day.
+    /// Queues a line with the number of dropped events. Consecutive drops share one line, however long the file is
+    /// unwritable.
     private func noteDropped(_ count: UInt64) {
         guard count > 0 else { return }
         var sum = count
@@ -95,7 +96,7 @@ final class AuditWriter: @unchecked Sendable {
         self.backlog.append(AuditEntry(.logEvent("dropped", count: sum), answer: nil))
     }
 
-    /// One call of the system for many lines.
+    /// Writes a batch of lines with one system call.
     private func writePiece(from next: inout Int, _ outcome: inout Outcome) throws(FileError) {
         let piece = min(256 << 10, self.options.bytesMax / 4)
         var lines: [UInt8] = []
@@ -134,7 +135,8 @@ final class AuditWriter: @unchecked Sendable {
         }
     }
 
-    /// Answers the commands that wait. Those that are refused get no line later, because they do not happen.
+    /// Completes the waiting commands after a write failure. A refused command is not executed, so its entry is
+    /// discarded.
     private func refuse(_ error: AuditError, _ outcome: inout Outcome) {
         var kept: [AuditEntry] = []
         for var entry in self.backlog {

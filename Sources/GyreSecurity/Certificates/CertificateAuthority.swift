@@ -5,21 +5,21 @@ import GyreSystem
 import SwiftASN1
 import X509
 
-/// What signs the certificates of one cluster's nodes and users. Pure value, apart from the random keys that it makes.
+/// The CA that signs the certificates of one cluster's nodes and users. Pure value, except that it generates random
+/// keys.
 struct CertificateAuthority {
-    /// Before a certificate is made it held already: clocks differ, and one that begins tomorrow helps nobody.
+    /// Certificates are backdated, so that they are immediately valid on machines whose clocks are behind.
     private static let backdatedMinutes = 5
-    /// RFC 5280 allows common names no more.
+    /// The maximum length of a common name in RFC 5280.
     private static let commonNameMax = 64
     private static let uriStart = "gyre://"
 
-    /// The cluster that is written in it.
+    /// The cluster named in the CA's certificate.
     let cluster: String
-    /// Its own certificate.
     let certificate: Certificate
     private let key: Certificate.PrivateKey
 
-    /// The CA of a certificate and its key; nil when the certificate is none of a cluster or the key is another's.
+    /// Returns nil if the certificate is not a cluster's CA certificate, or if the key does not match it.
     init?(_ certificate: Certificate, _ key: Certificate.PrivateKey) {
         guard let cluster = Self.cluster(of: certificate), certificate.publicKey == key.publicKey else { return nil }
         self.cluster = cluster
@@ -27,24 +27,25 @@ struct CertificateAuthority {
         self.key = key
     }
 
-    /// The cluster that a CA's certificate is of, from its URI name `gyre://CLUSTER`; nil for all others.
+    /// Returns the cluster named in a CA certificate's URI name, `gyre://CLUSTER`. Returns nil for any other
+    /// certificate.
     static func cluster(of certificate: Certificate) -> String? {
         guard certificate.isAuthority, let names = try? certificate.extensions.subjectAlternativeNames else {
             return nil
         }
         for case .uniformResourceIdentifier(let uri) in names where uri.hasPrefix(Self.uriStart) {
-            // One way to write and read names is enough.
+            // Append a dummy node name to reuse the parser of `CertifiedName`.
             return CertifiedName(uri: uri + "/node/any")?.cluster
         }
         return nil
     }
 
-    /// A new one, with its key as a block of PEM.
+    /// Creates a CA, and returns it with its private key as a PEM block.
     static func make(cluster: String, days: Int, now: WallTime) throws -> (CertificateAuthority, key: PEMBlock) {
         let key = P256.Signing.PrivateKey()
         let owner = Certificate.PublicKey(key.publicKey)
         let identifier = SubjectKeyIdentifier(hash: owner)
-        // No two CAs have the same name: while one replaces the other, whoever verifies looks for the signer by its name.
+        // Give each CA a unique name. Verifiers look up the issuer by name, and two CAs coexist during a renewal.
         let mark = " CA " + hexadecimal(identifier.keyIdentifier.prefix(4))
         let name = try DistinguishedName { CommonName(Self.cut(cluster, Self.commonNameMax - mark.count) + mark) }
         let any = CertifiedName(cluster: cluster, role: .node, name: "any").description
@@ -70,7 +71,8 @@ struct CertificateAuthority {
         self.key = key
     }
 
-    /// Makes a key and a certificate for it. It ends with the CA at the latest, since nobody would take it after that.
+    /// Generates a key and issues a certificate for it. The certificate expires no later than the CA, because peers
+    /// would reject it after that.
     func certify(
         _ role: CertifiedName.Role, _ name: String, hosts: [HostName], days: Int, now: WallTime
     ) throws -> (Certificate, key: PEMBlock) {
@@ -87,7 +89,7 @@ struct CertificateAuthority {
             extensions: try Certificate.Extensions {
                 Critical(BasicConstraints.notCertificateAuthority)
                 Critical(KeyUsage(digitalSignature: true))
-                // A node calls others as well; a user's certificate must never pass for a server's.
+                // A node also connects to other nodes as a client. A user certificate must never be valid for a server.
                 try ExtendedKeyUsage(role == .node ? [.serverAuth, .clientAuth] : [.clientAuth])
                 SubjectKeyIdentifier(hash: owner)
                 AuthorityKeyIdentifier(
@@ -98,7 +100,7 @@ struct CertificateAuthority {
         return (certificate, PEMBlock("PRIVATE KEY", Array(key.derRepresentation)))
     }
 
-    /// 127 random bits: positive, and short enough for every reader.
+    /// Returns a random 127-bit serial number, which is positive and short enough for every implementation.
     private static func makeSerialNumber() -> Certificate.SerialNumber {
         var random = SystemRandomNumberGenerator()
         var bytes = (0..<16).map { _ in UInt8.random(in: 0...255, using: &random) }
@@ -112,7 +114,7 @@ struct CertificateAuthority {
 }
 
 extension Certificate {
-    /// Its block of a file.
+    /// Encodes the certificate as a PEM block.
     func makeBlock() throws -> PEMBlock {
         var serializer = DER.Serializer()
         try serializer.serialize(self)

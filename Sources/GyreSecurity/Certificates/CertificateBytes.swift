@@ -4,14 +4,14 @@ import GyreSystem
 import SwiftASN1
 import X509
 
-/// What was in the three files, and whether it will do. Pure value.
+/// The contents of the certificate, key and CA files, and their validation. Pure value.
 struct CertificateBytes {
     let files: CertificateFiles
     let certificate: [UInt8]
     let key: [UInt8]
     let authorities: [UInt8]
 
-    /// Of all bytes and of where one file ends.
+    /// A hash of the three files' contents. Each file is hashed separately, so the boundaries between them count too.
     var digest: [UInt8] {
         var hash = SHA256()
         for bytes in [self.certificate, self.key, self.authorities] {
@@ -49,7 +49,8 @@ struct CertificateBytes {
 
     // MARK: - The key
 
-    /// The key of the certificate; there may be others in the file, as there are for a moment while one is replaced.
+    /// Returns the key that matches the certificate. The file may contain other keys, as it briefly does during a
+    /// renewal.
     private func matchingKey(_ chain: [Certificate]) throws(CertificateFileError) -> PEMBlock {
         let path = self.files.key
         let blocks = try CertificateFiles.blocks(of: path, self.key).filter(\.isKey)
@@ -105,7 +106,7 @@ struct CertificateBytes {
         return "renew it with 'gyre certs \(name.role.rawValue) \(name.name)'"
     }
 
-    /// A certificate that says what it is for is taken for nothing else.
+    /// If the certificate has an extended key usage, checks that it permits `use`.
     private func checkUse(_ leaf: Certificate, _ use: CertificateFiles.Use) throws(CertificateFileError) {
         guard let uses = try? leaf.extensions.extendedKeyUsage, !uses.contains(.any) else { return }
         let path = self.files.certificate
@@ -126,10 +127,10 @@ struct CertificateBytes {
 
     // MARK: - The signers
 
-    /// The certificates between `leaf` and a CA, and the CA.
+    /// Returns the intermediate certificates between `leaf` and a CA, followed by that CA.
     ///
-    /// A look ahead at what peers will do with TLS, for the sake of a message that names the file. They need a CA that has signed itself, as
-    /// BoringSSL does.
+    /// This anticipates the verification that peers perform in the TLS handshake, so that an error can name the file.
+    /// Like BoringSSL, it requires a self-signed CA.
     private func signers(
         of leaf: Certificate, _ chain: [Certificate], _ roots: [Certificate], _ now: WallTime
     ) throws(CertificateFileError) -> [Certificate] {
@@ -152,9 +153,9 @@ struct CertificateBytes {
     }
 }
 
-/// Looks for a way from a certificate to a CA. Not `Sendable`; one owner.
+/// Searches for a chain from a certificate to a CA. Not `Sendable`: it has one owner.
 private struct SignerSearch {
-    /// Signatures that are checked at most: a file may hold many certificates with one name.
+    /// The maximum number of signatures to check. A file may contain many certificates with the same name.
     private static let checksMax = 200
 
     let roots: [Certificate]
@@ -191,7 +192,8 @@ private struct SignerSearch {
 }
 
 extension Certificate.PrivateKey {
-    /// A key that the default settings of BoringSSL, and so all peers, take; nil for others.
+    /// Parses a private key. Returns nil for a type that BoringSSL's default settings, and therefore peers, do not
+    /// accept.
     init?(_ block: PEMBlock) {
         let document = PEMDocument(type: block.label, derBytes: block.bytes)
         guard let key = try? Certificate.PrivateKey(pemDocument: document) else { return nil }

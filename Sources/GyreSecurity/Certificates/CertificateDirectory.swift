@@ -3,11 +3,10 @@ import GyreBase
 import GyreSystem
 import X509
 
-/// Why a certificate was not made, in words for a person.
+/// A failure to create a certificate, with a human-readable message.
 package struct CertificateMakingError: Error, CustomStringConvertible {
-    /// Whether something else must be asked for; else a file cannot be read or written.
+    /// True for a usage error, and false if a file could not be read or written.
     package let isWrongUse: Bool
-    /// The whole message.
     package let description: String
 
     init(wrongUse description: String) {
@@ -21,41 +20,39 @@ package struct CertificateMakingError: Error, CustomStringConvertible {
     }
 }
 
-/// What was written.
+/// Describes a certificate that was written to disk.
 package struct MadeCertificate: Sendable {
-    /// The file of the certificate.
+    /// The path of the certificate file.
     package let certificate: String
-    /// The file of its key; nil when that did not change.
+    /// The path of the key file, or nil if the key did not change.
     package fileprivate(set) var key: String?
-    /// What the certificate says.
     package let facts: CertificateFacts
-    /// CAs in the file besides this one.
+    /// The number of other CAs in the file.
     package fileprivate(set) var olderAuthorities = 0
 }
 
-/// The directory in which an operator makes the certificates of a cluster: `ca.pem`, `ca-key.pem`, and `NAME.pem` and `NAME-key.pem` for each
-/// node and user. Blocks for the disk. Pure value.
+/// The directory in which an operator creates a cluster's certificates. It contains `ca.pem` and `ca-key.pem`, and
+/// `NAME.pem` and `NAME-key.pem` for each node and user. The methods block on disk I/O. Pure value.
 package struct CertificateDirectory: Sendable {
-    /// How long a CA holds unless asked otherwise.
+    /// The default validity period of a CA.
     package static let authorityDays = 3_650
-    /// How long the others do.
+    /// The default validity period of node and user certificates.
     package static let days = 365
-    /// The longest that makes sense.
+    /// The maximum validity period.
     package static let daysMax = 36_500
 
-    /// Its path.
     package let path: String
 
-    /// Names a directory, which is made when it is needed.
+    /// The directory need not exist yet. It is created when needed.
     package init(_ path: String) { self.path = path.count > 1 && path.last == "/" ? String(path.dropLast()) : path }
 
-    /// The file of the CAs.
+    /// The path of the file with the CA certificates.
     package var authorities: String { self.path + "/ca.pem" }
     private var authorityKey: String { self.path + "/ca-key.pem" }
 
     // MARK: - The CA
 
-    /// Makes the first CA; refuses to replace one.
+    /// Creates the first CA. Fails if a CA already exists.
     package func makeAuthority(cluster: String, days: Int) throws(CertificateMakingError) -> MadeCertificate {
         try self.makeDirectory()
         return try self.locked { () throws(CertificateMakingError) in
@@ -70,15 +67,15 @@ package struct CertificateDirectory: Sendable {
             let (authority, key) = try self.made {
                 try CertificateAuthority.make(cluster: cluster, days: days, now: .current)
             }
-            // The certificate comes last, so that a CA is whole when there is one.
+            // Write the certificate last, so that it never exists without its key.
             try self.write([key], to: self.authorityKey, mode: 0o600)
             return try self.write(authority, and: [])
         }
     }
 
-    /// Makes a new CA and lets `ca.pem` have both, because nodes and clients learn of the new one at different times and must be able to trust
-    /// each other meanwhile.
-    /// - Parameter cluster: nil for that of the old one.
+    /// Creates a new CA and keeps the old one in `ca.pem`. Nodes and clients receive the new CA at different times, and
+    /// must trust each other in the meantime.
+    /// - Parameter cluster: The cluster's name, or nil to use the name in the old CA.
     package func renewAuthority(cluster: String?, days: Int) throws(CertificateMakingError) -> MadeCertificate {
         try self.locked { () throws(CertificateMakingError) in
             let (old, all) = try self.readAuthorities()
@@ -93,14 +90,14 @@ package struct CertificateDirectory: Sendable {
             let (authority, key) = try self.made {
                 try CertificateAuthority.make(cluster: old.cluster, days: days, now: .current)
             }
-            // Until the key is there too, the old CA goes on signing.
+            // The old CA remains the signer until the new key has been written.
             let made = try self.write(authority, and: all.filter { $0.expires > .current })
             try self.write([key], to: self.authorityKey, mode: 0o600)
             return made
         }
     }
 
-    /// Takes all CAs but the one that signs now out of `ca.pem`.
+    /// Removes all CAs except the current signer from `ca.pem`.
     package func dropOldAuthorities() throws(CertificateMakingError) -> MadeCertificate {
         try self.locked { () throws(CertificateMakingError) in
             var made = try self.write(self.readAuthorities().0, and: [])
@@ -119,7 +116,7 @@ package struct CertificateDirectory: Sendable {
             olderAuthorities: others.count)
     }
 
-    /// The CA that signs, which is the one that the key belongs to, and all that are in the file.
+    /// Returns the signing CA, which is the one that matches the private key, and all certificates in `ca.pem`.
     private func readAuthorities() throws(CertificateMakingError) -> (CertificateAuthority, [Certificate]) {
         guard SmallFile.exists(self.authorities) else {
             throw CertificateMakingError(
@@ -146,9 +143,9 @@ package struct CertificateDirectory: Sendable {
 
     // MARK: - Nodes and users
 
-    /// Makes a certificate, or renews the one that is there.
-    /// - Parameter hosts: names and addresses besides those of the own machine; empty for those that the certificate had, since a renewed one
-    ///   must do wherever the old one did.
+    /// Issues a certificate, or renews the existing one.
+    /// - Parameter hosts: Host names and addresses in addition to the loopback names. If it is empty, the hosts of the
+    ///   old certificate are kept, so that the new one works wherever the old one did.
     package func certify(
         _ role: CertifiedName.Role, _ name: String, hosts: [String], days: Int
     ) throws(CertificateMakingError) -> MadeCertificate {
@@ -160,7 +157,7 @@ package struct CertificateDirectory: Sendable {
                     wrongUse: "the CA expired on \(end); renew it with 'gyre certs init --renew'")
             }
             let wanted = CertifiedName(cluster: authority.cluster, role: role, name: name)
-            // The URI has no character in it that means something in a path.
+            // The name is escaped in the URI, so it contains no characters that are special in a path.
             let file = self.path + "/" + wanted.description.split(separator: "/")[3]
             let old = try self.previous(file, wanted)
             let names = try Self.hostNames(role, hosts, old: old.certificate)
@@ -168,7 +165,8 @@ package struct CertificateDirectory: Sendable {
                 try authority.certify(role, name, hosts: names, days: days, now: .current)
             }
             let block = try self.made { try certificate.makeBlock() }
-            // A server may read the files at any moment, and the power may fail: the old certificate finds its key until the new one is there.
+            // Keep the old key until the new certificate is written. A server may read the files at any moment, and the
+            // power may fail.
             try self.write([key] + old.keys, to: file + "-key.pem", mode: 0o600)
             try self.write([block], to: file + ".pem", mode: 0o644)
             if !old.keys.isEmpty { try self.write([key], to: file + "-key.pem", mode: 0o600) }
@@ -177,7 +175,8 @@ package struct CertificateDirectory: Sendable {
         }
     }
 
-    /// What is replaced. Refuses when that is not the same name's, such as the files of the CA for a node called `ca`.
+    /// Returns the certificate and keys that will be replaced. Throws if the files belong to another name, as the CA's
+    /// files would for a node called `ca`.
     private func previous(
         _ file: String, _ wanted: CertifiedName
     ) throws(CertificateMakingError) -> (certificate: Certificate?, keys: [PEMBlock]) {
@@ -237,7 +236,7 @@ package struct CertificateDirectory: Sendable {
         }
     }
 
-    /// For its owner alone, and with the directories above it.
+    /// Creates the directory and any missing parents, accessible only to their owner.
     private func makeDirectory() throws(CertificateMakingError) {
         var missing: [String] = []
         var path = self.path[...]
@@ -252,7 +251,8 @@ package struct CertificateDirectory: Sendable {
         }
     }
 
-    /// Lets one command at a time work here, so that no key ends up beside another one's certificate.
+    /// Runs `body` with the directory locked, so that concurrent commands cannot leave a mismatched key and
+    /// certificate.
     private func locked<Result>(
         _ body: () throws(CertificateMakingError) -> Result
     ) throws(CertificateMakingError) -> Result {

@@ -5,9 +5,9 @@ import SwiftASN1
 import X509
 
 extension CertifiedName {
-    /// Whom a peer's certificate names, from its bytes; nil when it names nobody or more than one.
+    /// Extracts the identity from a peer's DER certificate. Returns nil unless it has exactly one Gyre identity.
     ///
-    /// Says nothing about whether the certificate can be trusted: that is for the handshake to find out.
+    /// This does not verify the certificate. The TLS handshake does that.
     package init?(certificate der: [UInt8]) {
         guard let certificate = try? Certificate(derEncoded: der) else { return nil }
         self.init(certificate)
@@ -24,28 +24,27 @@ extension CertifiedName {
     }
 }
 
-/// What a certificate says, for people and for metrics. Pure value.
+/// A summary of a certificate, for display and metrics. Pure value.
 package struct CertificateFacts: Hashable, Sendable {
-    /// The node or user; nil when the certificate is not one of Gyre's own.
+    /// The node or user. Nil if the certificate has no Gyre identity.
     package let name: CertifiedName?
-    /// The cluster whose CA it is; nil when it is none of Gyre's.
+    /// The cluster of which this is the CA. Nil if the certificate is not a Gyre CA.
     package let authorityOf: String?
     /// The DNS names and addresses of a server.
     package let hosts: [String]
-    /// Whom it was made for, and who signed it, as people read it.
+    /// The subject's name, for display.
     package let subject: String
-    /// The name of who signed it.
+    /// The issuer's name, for display.
     package let issuer: String
-    /// Whether it signs others.
+    /// Whether this is a CA certificate.
     package let isAuthority: Bool
-    /// From when on it holds.
+    /// The start of the validity period.
     package let begins: WallTime
-    /// Until when it holds.
+    /// The end of the validity period.
     package let expires: WallTime
 
-    /// Whether it held until some time ago.
     package var hasExpired: Bool { self.expires < .current }
-    /// Whether it holds already.
+    /// Whether the validity period has started.
     package var hasBegun: Bool { self.begins <= .current }
 
     init(_ certificate: Certificate) {
@@ -60,8 +59,8 @@ package struct CertificateFacts: Hashable, Sendable {
         self.expires = certificate.expires
     }
 
-    /// What the certificates of a file say, in its order; empty when there are none in it.
-    /// - Throws: `CertificateFileError` when the file cannot be read.
+    /// Summarizes the certificates in a file, in order. The result is empty if the file contains only keys.
+    /// - Throws: `CertificateFileError` if the file cannot be read.
     package static func all(in path: String) throws(CertificateFileError) -> [CertificateFacts] {
         let file = try CertificateFiles.read(path)
         let blocks = try CertificateFiles.blocks(of: path, file.bytes)
@@ -75,21 +74,22 @@ extension Certificate {
     var expires: WallTime { WallTime(self.notValidAfter) }
     var isSelfIssued: Bool { self.subject == self.issuer }
 
-    /// Whether it may sign others. Certificates from before there were extensions may.
+    /// Whether this is a CA certificate. Certificates older than X.509 v3 have no extensions, and count as CAs if they
+    /// are self-issued.
     var isAuthority: Bool {
         guard self.version == .v3 else { return self.isSelfIssued }
         guard case .isCertificateAuthority = try? self.extensions.basicConstraints else { return false }
         return true
     }
 
-    /// Whether `other` was signed by this one's key.
+    /// Whether `other` was signed with this certificate's key.
     func hasSigned(_ other: Certificate) -> Bool {
         self.subject == other.issuer && self.isAuthority && self.publicKey.isValidSignature(other.signature, for: other)
     }
 }
 
 extension DistinguishedName {
-    /// The common name, which is what people know it by; else all of it.
+    /// The common name, or the full name if there is none.
     fileprivate var shortText: String {
         for part in self {
             for attribute in part where attribute.type == .RDNAttributeType.commonName {
@@ -101,12 +101,11 @@ extension DistinguishedName {
 }
 
 extension WallTime {
-    /// Nothing before 1970.
+    /// Dates before 1970 are clamped to 1970.
     init(_ date: Date) { self.init(milliseconds: UInt64(max(0, date.timeIntervalSince1970)) &* 1_000) }
 
     var date: Date { Date(timeIntervalSince1970: Double(self.milliseconds / 1_000)) }
 
-    /// That many days and minutes later.
     func advanced(days: Int, minutes: Int = 0) -> WallTime {
         let span = Int64(days) * 86_400_000 + Int64(minutes) * 60_000
         return WallTime(milliseconds: UInt64(clamping: Int64(clamping: self.milliseconds) + span))

@@ -1,32 +1,28 @@
-/// Why the files of a certificate cannot be used: which one, the cause and the cure, in one line for a person.
+/// Reports that a certificate, key or CA file is unusable. Its one-line message gives the path, the cause and a remedy.
 package struct CertificateFileError: Error, Hashable, CustomStringConvertible {
-    /// What is wrong.
     package enum Kind: String, Hashable, Sendable {
-        /// It is not there, or cannot be read.
+        /// The file is missing or unreadable.
         case unreadable
-        /// Others than this process can read the key.
+        /// Other users can access the private key.
         case exposed
-        /// There is no certificate or key in it, or not of a kind that works.
+        /// The file contains no certificate or key of a supported type.
         case malformed
-        /// Key and certificate do not belong together.
+        /// The key does not match the certificate.
         case mismatch
-        /// It no longer holds.
+        /// The certificate or its CA has expired.
         case expired
-        /// It does not hold yet.
+        /// The certificate is not valid yet.
         case notYetValid
-        /// None of the CAs has signed it.
+        /// The certificate was not signed by a trusted CA.
         case untrusted
-        /// It was made for another use.
+        /// The certificate was issued for another use.
         case unsuitable
     }
 
-    /// What is wrong.
     package let kind: Kind
-    /// The file.
     package let path: String
-    /// Why.
     package let cause: String
-    /// What helps.
+    /// The suggested remedy.
     package let cure: String
 
     init(_ kind: Kind, _ path: String, _ cause: String, cure: String) {
@@ -36,6 +32,5 @@ package struct CertificateFileError: Error, Hashable, CustomStringConvertible {
         self.cure = cure
     }
 
-    /// The line.
     package var description: String { "\(self.path): \(self.cause); \(self.cure)" }
 }

@@ -5,77 +5,76 @@ import GyreSystem
 import SwiftASN1
 import X509
 
-/// A certificate with its key and the CAs it belongs to, as they were in their files when they were checked.
+/// A validated certificate with its key and trusted CAs, as they were loaded from their files.
 package struct LoadedCertificate: Sendable {
-    /// The certificate and those that lead to its CA, in DER; the own one first.
+    /// The certificate, followed by its intermediate certificates, in DER.
     package let chain: [[UInt8]]
-    /// The key, a file of PEM with nothing else in it.
+    /// The private key as a single PEM block.
     package let key: [UInt8]
     /// The CAs, in DER.
     package let authorities: [[UInt8]]
-    /// The node or user that it names; nil for one that is not of Gyre's own. Only clients can use a server with such a certificate: other
-    /// nodes would not know who it is.
+    /// The node or user that the certificate names, or nil if it has no Gyre identity. A server without an identity can
+    /// serve only clients, because other nodes cannot identify it.
     package let name: CertifiedName?
-    /// The DNS names and addresses in it.
+    /// The DNS names and addresses in the certificate.
     package let hosts: [String]
-    /// When the first of it and its signers ends.
+    /// The earliest expiry among the certificate and its signers.
     package let expires: WallTime
-    /// When one of them should be renewed.
+    /// When the certificate or one of its signers should be renewed.
     package let renewal: CertificateRenewal
-    /// Changes with any byte of the files.
+    /// A hash of the files' contents, used to detect changes.
     package let digest: [UInt8]
 
-    /// Whether one of the CAs has signed a certificate in DER itself.
+    /// Whether one of the CAs directly signed the DER certificate `other`.
     package func hasAuthority(of other: [UInt8]) -> Bool {
         guard let other = try? Certificate(derEncoded: other) else { return false }
         return self.authorities.contains { (try? Certificate(derEncoded: $0))?.hasSigned(other) ?? false }
     }
 }
 
-/// The three files that say who a server or client is, and whom it trusts.
+/// The three files that define the identity of a server or client and the CAs that it trusts. Pure value.
 ///
-/// Reads and checks them in one go; the result has the bytes, so that nobody reads a file again that may have changed. Blocks for the disk,
-/// so never to be used on an event loop. Pure value.
+/// Loading reads and validates them together. The result contains the bytes, so that callers never reread a file that
+/// may have changed. Loading blocks on disk I/O, so it must not run on an event loop.
 package struct CertificateFiles: Hashable, Sendable {
     /// What a certificate is to be used for.
     package enum Use: Sendable {
-        /// Connections are accepted with it, and a node's are also made with it.
+        /// For accepting connections. A node also uses its certificate for outgoing connections.
         case server
-        /// Connections are made with it.
+        /// For outgoing connections.
         case client
     }
 
-    /// Certificates between the own one and a CA, at most.
+    /// The maximum number of certificates between the leaf certificate and a CA.
     static let chainMax = 10
 
-    /// The file of the certificate and of those between it and its CA.
+    /// The path of the file with the certificate and its intermediates.
     package var certificate: String
-    /// The file of its key.
+    /// The path of the private key file.
     package var key: String
-    /// The file of one or more CAs.
+    /// The path of the file with one or more CA certificates.
     package var authorities: String
 
-    /// Names the files.
     package init(certificate: String, key: String, authorities: String) {
         self.certificate = certificate
         self.key = key
         self.authorities = authorities
     }
 
-    /// Reads the files and checks that a peer will take what is in them.
-    /// - Parameter now: the wall clock unless given.
-    /// - Throws: `CertificateFileError` for the first thing that is wrong.
+    /// Reads the files and checks that a peer will accept their contents.
+    /// - Parameter now: The current time. It defaults to the wall clock.
+    /// - Throws: `CertificateFileError` for the first problem found.
     package func load(for use: Use = .server, now: WallTime? = nil) throws(CertificateFileError) -> LoadedCertificate {
         do throws(CertificateFileError) {
             return try self.read().checked(for: use, now: now ?? .current)
         } catch {
-            // Whoever replaces them does so one after the other, and may be between two of them.
+            // Retry once after a mismatch, because the files are replaced one at a time.
             guard error.kind == .mismatch else { throw error }
             return try self.read().checked(for: use, now: now ?? .current)
         }
     }
 
-    /// The same if any byte differs from what was loaded before; nil if none does.
+    /// Loads the files if their contents no longer match `digest`. Otherwise returns nil.
     package func loadIfChanged(
         since digest: [UInt8], for use: Use = .server, now: WallTime? = nil
     ) throws(CertificateFileError) -> LoadedCertificate? {
@@ -111,10 +110,11 @@ package struct CertificateFiles: Hashable, Sendable {
         return file
     }
 
-    /// A key that others can read is no secret, and one that others own can be changed by them.
+    /// Checks that other users can neither read nor modify the private key.
     ///
-    /// Its group may read it if that is root's or one of this process: Kubernetes gives the files of a secret to root and to the pod's
-    /// `fsGroup`, with mode 0440, and has no other way to show them to a process that is not root.
+    /// Group read access is allowed for root's group and the groups of this process. Kubernetes gives the files of a
+    /// secret to root and the pod's `fsGroup` with mode 0440, and has no other way to expose them to a non-root
+    /// process.
     private static func checkHidden(_ path: String, _ status: stat) throws(CertificateFileError) {
         let user = geteuid()
         guard status.st_uid == user || status.st_uid == 0 else {
@@ -145,7 +145,7 @@ package struct CertificateFiles: Hashable, Sendable {
         }
     }
 
-    /// The certificates of a file in its order, at least one.
+    /// Parses the certificates of a file, in order. Throws if there are none.
     static func certificates(of path: String, _ blocks: [PEMBlock]) throws(CertificateFileError) -> [Certificate] {
         var certificates: [Certificate] = []
         for bytes in blocks.compactMap(\.certificate) {

@@ -6,9 +6,9 @@ package struct CertificateRenewal: Hashable, Sendable {
     /// The longest notice, in milliseconds: 14 days.
     private static let noticeMost: UInt64 = 14 * 86_400_000
 
-    /// From when on somebody should look at it.
+    /// The time from which the renewal needs an operator's attention.
     package let due: WallTime
-    /// When it ends, if it is a CA; nil for the certificate itself.
+    /// The CA's expiry, if a CA must be renewed first. Nil if the certificate itself must be.
     package let authorityEnd: WallTime?
 
     init(_ leaf: Certificate, signers: [Certificate]) {
@@ -17,7 +17,8 @@ package struct CertificateRenewal: Hashable, Sendable {
         self.authorityEnd = first == leaf ? nil : first.expires
     }
 
-    /// When a quarter of its lifetime is left: what renews by itself when a third is left has failed by then.
+    /// Renewal is due when a quarter of the lifetime remains, but at most 14 days before expiry. Automatic renewal,
+    /// which starts when a third remains, has failed by then.
     private static func due(_ certificate: Certificate) -> WallTime {
         let end = certificate.expires.milliseconds
         let lifetime = end - min(end, certificate.begins.milliseconds)

@@ -1,21 +1,18 @@
-/// Whom a certificate of Gyre names, in its URI name: `gyre://CLUSTER/node/NAME` or `gyre://CLUSTER/user/NAME`. Pure value.
+/// The identity in a Gyre certificate's URI name: `gyre://CLUSTER/node/NAME` or `gyre://CLUSTER/user/NAME`. Pure value.
 package struct CertifiedName: Hashable, Sendable, CustomStringConvertible {
     /// What the certificate is for.
     package enum Role: String, Hashable, Sendable {
-        /// Takes part in the cluster.
+        /// A member of the cluster.
         case node
-        /// Asks as this user, without a secret.
+        /// A client that authenticates as this user without a secret.
         case user
     }
 
-    /// The cluster.
     package let cluster: String
-    /// Node or user.
     package let role: Role
     /// The name of the node or user.
     package let name: String
 
-    /// Joins the parts.
     package init(cluster: String, role: Role, name: String) {
         self.cluster = cluster
         self.role = role
@@ -27,7 +24,7 @@ package struct CertifiedName: Hashable, Sendable, CustomStringConvertible {
         "gyre://\(Self.escaped(self.cluster))/\(self.role.rawValue)/\(Self.escaped(self.name))"
     }
 
-    /// Reads what `description` wrote; nil for any other URI.
+    /// Parses the format of `description`. Returns nil for any other URI.
     package init?(uri: String) {
         guard uri.hasPrefix("gyre://") else { return nil }
         let parts = uri.dropFirst(7).split(separator: "/", omittingEmptySubsequences: false)

@@ -2,19 +2,20 @@ import Glibc
 import SwiftASN1
 import X509
 
-/// A host as certificates name it: a DNS name or an address. Pure value.
+/// A host in a certificate: a DNS name or an IP address. Pure value.
 struct HostName: Hashable {
-    /// Names that every certificate of a node has, for clients on its own machine.
+    /// The names included in every node certificate, for clients on the same machine.
     static let localMachine = ["localhost", "127.0.0.1", "::1"]
-    /// In a certificate, at most.
+    /// The maximum number of hosts in a certificate.
     static let countMax = 100
 
-    /// As a certificate has it.
+    /// The form stored in a certificate.
     let name: GeneralName
-    /// As people write it; addresses in their one canonical form.
+    /// The text form. Addresses are in canonical notation.
     let text: String
 
-    /// Reads a name or an address; nil for anything else, such as one with a port. `*.` may stand for one part of a name.
+    /// Parses a DNS name or an IP address. Returns nil for anything else, such as a name with a port. The first label
+    /// may be the wildcard `*`.
     init?(_ text: String) {
         if let address = Self.address(text) {
             self.init(address)
@@ -32,7 +33,7 @@ struct HostName: Hashable {
         self.init(name: .dnsName(text.lowercased()), text: text.lowercased())
     }
 
-    /// A name found in a certificate; nil for what is no host.
+    /// Converts a name from a certificate. Returns nil unless it is a DNS name or an IP address.
     init?(_ name: GeneralName) {
         switch name {
         case .dnsName(let text): self.init(name: name, text: text)
@@ -65,6 +66,6 @@ struct HostName: Hashable {
 }
 
 extension Character {
-    /// Letters, digits and `-` are what DNS has; `_` is in the names of containers.
+    /// DNS allows letters, digits and `-`. Container names also use `_`.
     fileprivate var isHostPart: Bool { self.isASCII && (self.isLetter || self.isNumber || self == "-" || self == "_") }
 }

@@ -4,25 +4,27 @@ package import GyreMessages
 package import NIOCore
 import Synchronization
 
-/// Checks secrets without holding up an event loop.
+/// Checks secrets without blocking an event loop.
 ///
-/// A generated secret is checked at once, in about a microsecond. A password takes about 0.3 s of a processor, on one of a few threads that do
-/// nothing else, behind a queue that refuses when it is full. So that a thousand clients that come back at the same moment cost one check and
-/// not a thousand, equal ones share a check, and a password that was right is remembered until the user's secrets change.
+/// A generated secret is checked immediately, in about a microsecond. A password takes about 0.3 s of CPU time, so it
+/// is checked on one of a few dedicated threads, whose queue rejects work when full. Identical checks are coalesced, so
+/// that a thousand clients that reconnect at once cost one check. A correct password is cached until the user's secrets
+/// change.
 ///
-/// Sendable: a lock is held for some comparisons, never while a password is hashed.
+/// Sendable: a lock protects the state. It is never held while a password is hashed.
 package final class PasswordChecker: Sendable {
-    /// What came out.
+    /// The result of a check.
     package enum Verdict: Hashable, Sendable {
-        /// It is one of the user's secrets.
+        /// The secret matches one of the user's secrets.
         case right
-        /// It is none of them.
+        /// The secret matches none of the user's secrets.
         case wrong
-        /// Nobody looked: too many others wait. The client may try again.
+        /// The secret was not checked because too many checks are pending. The client may retry.
         case busy
     }
 
-    /// Known to nobody but this process, and made anew in each: a copy of its memory is no list of weak hashes to guess passwords with.
+    /// An HMAC under a random per-process key, so that the cache is not a list of plain, fast hashes from which
+    /// passwords could be guessed.
     private typealias Fingerprint = HMAC<SHA256>.MAC
     private typealias Answer = @Sendable (Verdict) -> Void
 
@@ -31,7 +33,7 @@ package final class PasswordChecker: Sendable {
         var threadsBusy = 0
         var waiting: [Fingerprint: [Answer]] = [:]
         var waitingCount = 0
-        // Two halves: when the young one is full it becomes the old one, whose content is forgotten unless it was used since.
+        // The cache has two generations. When `young` is full, it replaces `old`. A hit in `old` is copied to `young`.
         var young: Set<Fingerprint> = []
         var old: Set<Fingerprint> = []
     }
@@ -45,10 +47,11 @@ package final class PasswordChecker: Sendable {
     private let state = Mutex(State())
 
     /// - Parameters:
-    ///   - threadsMax: passwords that are hashed at once, each in 32 MiB.
-    ///   - queueMax: passwords that wait for that. One thread does about 3 a second, so more would wait longer than clients do.
-    ///   - waitingMax: clients that wait for all of them.
-    ///   - rememberedMax: passwords that need not be hashed again.
+    ///   - threadsMax: The number of passwords hashed concurrently. Each needs 32 MiB.
+    ///   - queueMax: The number of passwords that may wait for a thread. A thread hashes about 3 per second, so clients
+    ///     would time out in a longer queue.
+    ///   - waitingMax: The total number of clients that may wait for a result.
+    ///   - rememberedMax: The number of correct passwords to cache.
     package init(threadsMax: Int = 2, queueMax: Int = 64, waitingMax: Int = 10_000, rememberedMax: Int = 10_000) {
         precondition(
             threadsMax > 0 && rememberedMax > 1, "a password checker needs at least one thread and two cache entries")
@@ -58,16 +61,17 @@ package final class PasswordChecker: Sendable {
         self.rememberedMax = rememberedMax
     }
 
-    /// Whether `presented` is one of a user's secrets. `then` is called before this returns if no password has to be hashed, and else later on
-    /// a thread of the checker: whoever needs it on an event loop hops.
+    /// Checks whether `presented` is one of a user's secrets. If no password has to be hashed, `then` is called before
+    /// this returns. Otherwise it is called later on one of the checker's threads, and must hop to an event loop if it
+    /// needs one.
     ///
-    /// A user that does not exist has no secrets, and is refused at once. The time therefore tells whether a name exists; names are no secret,
-    /// and to hash passwords for invented ones would let anybody fill the queue.
+    /// An unknown user has no secrets and is rejected immediately, so the timing reveals whether a name exists. This is
+    /// deliberate: names are not secret, and hashing passwords for invented names would let an attacker fill the queue.
     package func check(
         _ presented: ByteBuffer, against secrets: [StoredSecret], then: @escaping @Sendable (Verdict) -> Void
     ) {
         let (digests, passwords) = (secrets.filter { !$0.isOfPassword }, secrets.filter(\.isOfPassword))
-        // All of them, so that the time does not say which one it was.
+        // Compare all digests, so that the timing does not reveal which one matched.
         if digests.reduce(false, { $1.matches(presented) || $0 }) { return then(.right) }
         let length = presented.readableBytes
         guard !passwords.isEmpty, !SecretText.isGenerated(Array(buffer: presented)),
@@ -78,7 +82,7 @@ package final class PasswordChecker: Sendable {
             if self.remembers(fingerprint, &state) { return .right }
             guard state.waitingCount < self.waitingMax else { return .busy }
             if state.waiting[fingerprint] == nil {
-                // A copy, because what was presented may be a piece of a large buffer.
+                // Copy the password, because `presented` may be a slice of a large buffer.
                 let password = ByteBuffer(bytes: presented.readableBytesView)
                 guard self.enqueue(&state, { self.hash(password, passwords, fingerprint) }) else { return .busy }
             }
@@ -89,14 +93,14 @@ package final class PasswordChecker: Sendable {
         if let verdict { then(verdict) }
     }
 
-    /// The same for callers that can wait.
+    /// The async form of `check(_:against:then:)`.
     package func check(_ presented: ByteBuffer, against secrets: [StoredSecret]) async -> Verdict {
         await withCheckedContinuation { continuation in
             self.check(presented, against: secrets) { continuation.resume(returning: $0) }
         }
     }
 
-    /// What to keep of a new secret, hashed on the same threads.
+    /// Hashes a new secret for storage. Passwords are hashed on the checker's threads.
     package func store(_ secret: String) async throws(SecretError) -> StoredSecret {
         if SecretText.isGenerated(secret.utf8) { return try StoredSecret(hashing: secret) }
         let result: Result<StoredSecret, SecretError> = await withCheckedContinuation { continuation in
@@ -164,11 +168,12 @@ package final class PasswordChecker: Sendable {
         for answer in answers { answer(isRight ? .right : .wrong) }
     }
 
-    /// Of the password together with what is kept of it: when a user's secrets change, nothing that was remembered fits any more.
+    /// The cache key for a password. It includes the stored hashes, so changing a user's secrets invalidates the cached
+    /// entries.
     private func fingerprint(_ presented: ByteBuffer, _ secrets: [StoredSecret]) -> Fingerprint {
         var code = HMAC<SHA256>(key: self.key)
         for case .password(let logCost, let blockSize, let parallelism, let salt, let hash) in secrets {
-            // With the lengths, so that no two lists of secrets are the same bytes.
+            // Include the lengths, so that different lists of secrets never produce the same input.
             let lengths = [salt, hash].map { UInt8(truncatingIfNeeded: $0.readableBytes) }
             code.update(data: [logCost, blockSize, parallelism] + lengths)
             code.update(data: Array(buffer: salt))

@@ -3,14 +3,13 @@ import CryptoExtras
 package import GyreMessages
 package import NIOCore
 
-/// Why a password cannot be kept.
+/// The reason that a password cannot be stored.
 package enum SecretError: Error, Equatable, CustomStringConvertible {
-    /// It has none, or more than `SecretLimits.passwordBytesMax` bytes.
+    /// The password is empty or longer than `SecretLimits.passwordBytesMax` bytes.
     case length(Int)
-    /// Too many others wait to be hashed or checked.
+    /// Too many passwords are waiting to be hashed or checked.
     case busy
 
-    /// For people.
     package var description: String {
         switch self {
         case .length(let bytes): "a password must be 1 to \(SecretLimits.passwordBytesMax) bytes long, not \(bytes)"
@@ -19,23 +18,24 @@ package enum SecretError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// What a check may cost.
+/// Limits on the cost of checking a secret.
 package enum SecretLimits {
-    /// Bytes of a password.
+    /// The maximum length of a password.
     package static let passwordBytesMax = 1_024
-    /// N = 2^15, r = 8, p = 3, one of the settings that OWASP recommends: about 0.3 s and 32 MiB.
+    /// The scrypt parameters N = 2^15, r = 8, p = 3, which OWASP recommends. A hash takes about 0.3 s and 32 MiB.
     static let logCost: UInt8 = 15
     static let blockSize: UInt8 = 8
     static let parallelism: UInt8 = 3
-    /// What a record from elsewhere may ask for. Every version allows as much; more is an attack or damage.
+    /// The maximum memory that a received record may require. Every version allows this much, so a larger value
+    /// indicates an attack or corruption.
     static let memoryMax = 64 << 20
-    /// N · r · p, which is the time.
+    /// The maximum of N · r · p, which determines the running time.
     static let workMax = 1 << 20
 }
 
 extension StoredSecret {
-    /// What to keep of a secret. One that was generated costs nothing; any other is a password, which takes a while: not to be called on an
-    /// event loop (`PasswordChecker.store` does it elsewhere).
+    /// Hashes a secret for storage. This is fast for a generated secret but slow for a password, so do not call it on
+    /// an event loop. `PasswordChecker.store` runs it on another thread.
     package init(hashing secret: String) throws(SecretError) {
         let bytes = Array(secret.utf8)
         guard (1...SecretLimits.passwordBytesMax).contains(bytes.count) else { throw .length(bytes.count) }
@@ -53,12 +53,13 @@ extension StoredSecret {
             logCost: costs.0, blockSize: costs.1, parallelism: costs.2, salt: salt, hash: ByteBuffer(bytes: hash))
     }
 
-    /// Whether this is of a password, which is slow to check.
+    /// Whether this is a password hash, which is slow to check.
     package var isOfPassword: Bool {
         if case .password = self { true } else { false }
     }
 
-    /// Whether `presented` is the secret. Takes equally long for all wrong ones of its kind; long for a password, so not on an event loop.
+    /// Whether `presented` matches this secret. The comparison takes constant time. Checking a password is slow, so do
+    /// not do it on an event loop.
     package func matches(_ presented: ByteBuffer) -> Bool {
         let bytes = Array(buffer: presented)
         guard (1...SecretLimits.passwordBytesMax).contains(bytes.count) else { return false }
@@ -73,7 +74,7 @@ extension StoredSecret {
         }
     }
 
-    /// nil when the record asks for more memory or time than any of ours: it would stop the node.
+    /// Returns nil if the parameters exceed `SecretLimits`, because such a hash could stall the node.
     private static func scrypt(
         _ password: [UInt8], _ salt: ByteBuffer, _ logCost: UInt8, _ blockSize: UInt8, _ parallelism: UInt8
     ) -> [UInt8]? {
@@ -87,7 +88,7 @@ extension StoredSecret {
         return key?.withUnsafeBytes { Array($0) }
     }
 
-    /// Looks at all bytes, whether or not the first ones differ, so that the time says nothing about them.
+    /// Compares in constant time, so that the timing does not reveal where the bytes differ.
     private static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool {
         guard a.count == b.count else { return false }
         var difference: UInt8 = 0

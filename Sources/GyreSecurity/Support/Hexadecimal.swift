@@ -1,4 +1,4 @@
-/// Lower-case digits, two a byte.
+/// Encodes bytes as lower-case hexadecimal, with two digits per byte.
 func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
     let digits = Array("0123456789abcdef".utf8)
     var text: [UInt8] = []
