@@ -7,18 +7,19 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Runs worlds: one seed, one world, one thread. Runs share nothing, so that a caller may run several at once.
+/// Runs simulations. Each run has one seed, one world and one thread. Runs share no state, so a caller may run several
+/// in parallel.
 package enum Simulation {
-    /// How long nodes may take to find each other, at the start and after all faults.
+    /// The time allowed for the nodes to agree on the ring, at the start and after the faults end.
     static let agreementMost = TimeSpan.seconds(30)
-    /// How long changes of the ring that go on may take to end after all faults.
+    /// The time allowed for pending ring changes to finish after the faults end.
     static let changesMost = TimeSpan.seconds(120)
-    /// How long hints may take to go home after all faults.
+    /// The time allowed for all hints to be delivered after the faults end.
     static let handoffMost = TimeSpan.seconds(30)
-    /// How long exchanges may take to make all owners equal after all faults.
+    /// The time allowed for anti-entropy to make all owners equal after the faults end.
     static let equalityMost = TimeSpan.seconds(110)
 
-    /// Runs one seed to its end, or to the first broken promise. `trace` receives the lines about `options.tracedKey`.
+    /// Runs one seed to its end, or to the first violation. `trace` receives the lines about `options.tracedKey`.
     package static func run(
         _ options: SimulationOptions, trace: @escaping (String) -> Void = { _ in }
     ) -> SimulationResult {
@@ -58,7 +59,8 @@ extension SimWorld {
     /// Starts all nodes and waits until they agree on the ring.
     func boot() throws(Violation) {
         for index in self.members.map(\.index) {
-            // Nodes without a seed that answers take themselves for the cluster, and what they acknowledged is hidden when they meet.
+            // Start the seeds promptly. Nodes without a responding seed form their own cluster, and their acknowledged
+            // writes are hidden when the clusters meet.
             let isSeed = index == 0 || index == self.plan.nodeCount - 1
             let most = self.plan.opensEarly && isSeed ? 300 : self.plan.startSpread.wholeMilliseconds
             self.queue.schedule(.start(node: index), after: .milliseconds(self.random.within(0...most)))
@@ -67,7 +69,7 @@ extension SimWorld {
         try self.awaitAgreement("after the start")
     }
 
-    /// Lets clients in at once; half of the time a node ends within the next two seconds, and is away for some.
+    /// Starts the clients immediately. In half of the runs, also stops a node within two seconds and restarts it later.
     private func openEarly() throws(Violation) {
         self.letClientsIn()
         guard self.faultRandom.chance(1, in: 2) else { return }
@@ -84,7 +86,7 @@ extension SimWorld {
         }
     }
 
-    /// Lets clients work while faults strike.
+    /// Runs the clients while faults are injected.
     func serve() throws(Violation) {
         if !self.isServing { self.letClientsIn() }
         self.links.rates = self.plan.links
@@ -96,7 +98,7 @@ extension SimWorld {
         try self.run(until: self.queue.now.advanced(by: span))
     }
 
-    /// Heals everything and demands that all owners become equal and hold every acknowledged write.
+    /// Ends all faults, and checks that all owners converge and have every acknowledged write.
     func converge() throws(Violation) {
         try self.heal()
         try self.run(until: self.queue.now.advanced(by: .seconds(8)))
@@ -111,7 +113,7 @@ extension SimWorld {
             self.joined(name).versions.contains { $0.expiry != nil }
         }
         try self.readEverything()
-        // Owners drop a tombstone, or the contents of an expired value, one after the other.
+        // Owners drop a tombstone or an expired value at different times, so wait for them to converge again.
         if hasExpiringValue || self.marks[.tombstoneCollected] != collected { try self.awaitEquality() }
         if let difference = self.firstDifference() { throw difference }
         if self.backups == nil { try self.checkRedis() }
@@ -125,7 +127,7 @@ extension SimWorld {
         }
     }
 
-    /// INV 8: every live node places every partition alike, within bounded time.
+    /// INV 8: within bounded time, all live nodes agree on the placement of every partition.
     func awaitAgreement(_ when: String) throws(Violation) {
         let changes = self.plan.faults.contains(.membership) || self.plan.faults.contains(.replicas)
         let most = changes ? Simulation.changesMost : Simulation.agreementMost
@@ -145,7 +147,8 @@ extension SimWorld {
             "INV 8", "the nodes do not agree on the ring \(when): \(rings), requested changes \(self.operatorRequests)")
     }
 
-    /// INV 33: a cluster whose nodes all read IDs has exactly one, within bounded time. After an upgrade that takes a ring change.
+    /// INV 33: if all nodes support cluster IDs, the cluster has exactly one within bounded time. After an upgrade,
+    /// this requires a ring change.
     private func awaitClusterID() throws(Violation) {
         guard self.members.allSatisfy({ $0.format >= .clusterIdentity }) else { return }
         let hasOneID = {
@@ -161,7 +164,7 @@ extension SimWorld {
         try self.awaitAgreement("after the cluster got its ID")
     }
 
-    /// INV 10: every hint goes home within bounded time.
+    /// INV 10: every hint is delivered within bounded time.
     private func awaitHandoff() throws(Violation) {
         let limit = self.queue.now.advanced(by: Simulation.handoffMost)
         let isDone = { self.nodes.allSatisfy { $0.disk.engine.hintBacklogs.isEmpty } }
@@ -171,7 +174,7 @@ extension SimWorld {
         throw Violation("INV 10", "hints remain 30 s after the faults ended: \(left)")
     }
 
-    /// INV 7: without a single read, hints and exchanges make all owners equal within bounded time.
+    /// INV 7: hints and anti-entropy make all owners equal within bounded time, without any reads.
     private func awaitEquality() throws(Violation) {
         let limit = self.queue.now.advanced(by: Simulation.equalityMost)
         while self.firstDifference() != nil, self.queue.now < limit {
@@ -217,7 +220,7 @@ extension SimWorld {
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
     }
 
-    /// The owners of an object in both rings, as a node sees them while they change.
+    /// The owners of an object in both the current and the next ring, as one node sees them during a ring change.
     func allOwners(of name: ObjectName, at index: Int) -> [Int] {
         var owners = self.owners(of: name, at: index)
         guard let other = self.nodes[index].incarnation?.node.otherRing else { return owners }
@@ -229,14 +232,15 @@ extension SimWorld {
         return owners
     }
 
-    /// The owners of an object as one node sees them; without one, as all do once they agree.
+    /// The owners of an object according to the node at `index`. Without an index, this uses `witness`, which assumes
+    /// that all nodes agree.
     func owners(of name: ObjectName, at index: Int? = nil) -> [Int] {
         let machine = index.map { self.nodes[$0] } ?? self.witness
         guard let ring = machine?.incarnation?.node.ring, !ring.members.isEmpty else { return [] }
         return ring.owners(of: ring.partition(of: name.token)).compactMap { self.indexByID[$0] }
     }
 
-    /// INV 7: all owners are byte-equal. INV 9: nobody else holds anything.
+    /// Returns the first violation of INV 7 (all owners store identical bytes) or INV 9 (only owners store a key).
     private func firstDifference() -> Violation? {
         for name in self.workload.names + self.redisNames {
             let owners = self.owners(of: name)

@@ -1,26 +1,25 @@
 package import GyreNode
 
-/// What came of several runs, whatever order they ended in. Pure value; not shared between threads.
+/// The combined results of several runs, independent of their order. Pure value; not shared between threads.
 ///
-/// Runs share nothing, so a caller spreads seeds over as many threads as it has cores and adds the results up here.
+/// Runs share no state, so a caller can run seeds on one thread per core and add the results here.
 package struct SimulationBatch: Sendable {
-    /// How many runs kept every promise.
+    /// The number of runs without a violation.
     package private(set) var passed = 0
-    /// Runs that broke one, by seed.
+    /// The runs with a violation, sorted by seed.
     package private(set) var failed: [SimulationResult] = []
-    /// How many events all runs took.
+    /// The total number of events in all runs.
     package private(set) var events: UInt64 = 0
-    /// How far the clocks of all runs came, added up.
+    /// The total virtual time of all runs.
     package private(set) var virtualSeconds = 0
-    /// How often each mark was met.
+    /// How often each coverage mark was reached.
     package private(set) var marks: [CoverageMark: UInt64] = [:]
 
-    /// How often each point of a change of the ring was passed, and in how many runs a node ended there.
+    /// How often each ring change step was reached.
     package private(set) var steps: [RingStep: UInt64] = [:]
-    /// See `steps`.
+    /// The number of runs in which a node crashed at each ring change step.
     package private(set) var stepsCrashed: [RingStep: UInt64] = [:]
 
-    /// Of no runs.
     package init() {}
 
     /// Adds one run.
@@ -49,14 +48,14 @@ package struct SimulationBatch: Sendable {
         for (step, count) in other.stepsCrashed { self.stepsCrashed[step, default: 0] += count }
     }
 
-    /// Points of a change of the ring that no run passed, and points at which no node ended.
+    /// The ring change steps that no run reached.
     package var unmetSteps: [String] { RingStep.allCases.filter { self.steps[$0] == nil }.map(\.rawValue) }
-    /// See `unmetSteps`.
+    /// The ring change steps at which no node crashed.
     package var uncrashedSteps: [String] {
         RingStep.allCases.filter { self.stepsCrashed[$0] == nil }.map(\.rawValue)
     }
 
-    /// Rare things that no run met, in the order of their names: holes in what was tested.
+    /// The coverage marks that no run reached, sorted by name. They are gaps in the test coverage.
     package func unmetMarks(of options: SimulationOptions) -> [CoverageMark] {
         let special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys + CoverageMark.ofBackups
         var expected = CoverageMark.allCases.filter { !special.contains($0) }

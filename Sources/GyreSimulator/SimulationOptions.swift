@@ -8,11 +8,11 @@ package import GyreNode
 package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     /// Loss, duplication, reordering, delay, resets and partitions of every shape.
     case network
-    /// Processes are killed; what they wrote to the operating system stays.
+    /// Processes are killed. Data that they wrote to the operating system survives.
     case crash
-    /// Nodes lose power; what was not synced is gone, wholly or in part.
+    /// Nodes lose power, and with it some or all of their unsynced writes.
     case power
-    /// Records rot on the disk of one node, or it loses its disk as a whole.
+    /// Records are corrupted on one node's disk, or that node loses its whole disk.
     case disk
     /// Wall clocks jump.
     case clock
@@ -22,7 +22,8 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case replicas
     /// Nodes start at an older format and are restarted one by one with the newest. Sometimes one is rolled back.
     case upgrade
-    /// Processes stop for up to seconds while their clocks run on. The mixed workload lacks this family.
+    /// Processes are paused for up to several seconds while their clocks keep running. The mixed workload lacks this
+    /// family.
     case pause
     /// Every sync of one disk is slow for a while.
     case slowDisk = "slow-disk"
@@ -32,7 +33,7 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case slowLink = "slow-link"
     /// A process is paused again and again for a while.
     case repeatedPause = "repeated-pause"
-    /// A node stays away for up to minutes.
+    /// A node stays down for up to several minutes.
     case absence
     /// Two clusters swap addresses, are founded, wiped and upgraded. These runs have their own world and draw their own faults.
     case addresses
@@ -40,13 +41,13 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     /// The families that every workload can combine in one run. `--faults all` names these.
     package static let ofOneCluster = Self.allCases.filter { $0 != .addresses && $0 != .pause }
 
-    /// What goes wrong with links and machines while the cluster stays the same, in a fixed order.
+    /// The link and machine faults that do not change the cluster's configuration, in a fixed order.
     package static let ofMachines: [FaultClass] = [.network, .crash, .power, .clock, .disk]
 
     /// The families that make one machine sick for a while, in a fixed order.
     package static let ofSickness: [FaultClass] = [.slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence]
 
-    /// In the order of their names.
+    /// Orders by name.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
@@ -68,7 +69,7 @@ package enum SimulationError: Error, Equatable, Sendable {
     case virtualSeconds(Int, least: Int, most: Int)
 }
 
-/// What is fixed about a run; all else is drawn from the seed.
+/// The fixed parameters of a run. Everything else is drawn from the seed.
 package struct SimulationOptions: Hashable, Sendable {
     /// The smallest and the largest cluster.
     package static let nodesRange = 1...100
@@ -77,32 +78,31 @@ package struct SimulationOptions: Hashable, Sendable {
     /// The shortest and the longest run.
     package static let virtualSecondsRange = 1...86_400
 
-    /// Decides everything that is drawn.
+    /// The seed from which all random choices are derived.
     package var seed: UInt64
-    /// How many nodes; drawn when nil.
+    /// The number of nodes. If it is nil, it is drawn from the seed.
     package var nodes: Int?
-    /// How many regions, up to 3.
+    /// The number of regions, up to 3.
     package var regions = 1
-    /// How long faults and clients go on.
+    /// The duration of the phase with clients and faults.
     package var virtualSeconds: Int
     /// The families of faults that the seed may draw from.
     package var faults: Set<FaultClass>
-    /// A mistake to make on purpose, to prove that the checkers see it.
+    /// A bug to inject, to prove that the checkers detect it.
     package var plantedBug: PlantedBug?
     /// The format at which all nodes start. If it is nil, they start at the newest, or at a drawn one in a run with an upgrade.
     package var format: FormatVersion?
-    /// What the clients do.
     package var workload = WorkloadKind.mixed
     /// The key whose messages and disk operations are traced.
     package var tracedKey: String?
 
-    /// Whether the seed chooses among all families, so that the disruptive ones occur in only some runs. The families
-    /// of sickness are ignored, so that a recorded list of all other families keeps its runs.
+    /// Whether all fault families are enabled. The disruptive ones then occur in only some runs. The sickness families
+    /// are ignored here, so that a recorded list of all other families still reproduces its runs.
     var hasAllFaults: Bool {
         FaultClass.ofOneCluster.allSatisfy { self.faults.contains($0) || FaultClass.ofSickness.contains($0) }
     }
 
-    /// Checks every number.
+    /// Throws if the number of nodes or the duration is out of range.
     package init(
         seed: UInt64, nodes: Int? = nil, virtualSeconds: Int = 60, faults: Set<FaultClass>,
         plantedBug: PlantedBug? = nil
@@ -122,50 +122,48 @@ package struct SimulationOptions: Hashable, Sendable {
     }
 }
 
-/// A promise that a run broke.
+/// An invariant that a run violated.
 package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
     /// The invariant's number in `docs/internals/testing.md`, such as `INV 1b`.
     package let invariant: String
-    /// What was seen, with the key, the dots and the nodes concerned.
+    /// A description of the violation, with the key, dots and nodes involved.
     package let message: String
 
-    /// Joins the two.
     package init(_ invariant: String, _ message: String) {
         self.invariant = invariant
         self.message = message
     }
 
-    /// Number and message.
     package var description: String { "\(self.invariant): \(self.message)" }
 }
 
-/// Something rare that a batch of runs should have met; a mark that no seed of a nightly batch reaches is a hole.
+/// A rare event that a batch of runs should reach. A mark that no seed of a nightly batch reaches is a coverage gap.
 package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable {
     /// A write was stored.
     case writeStored
     /// A listing was read to its end.
     case listedWhole
-    /// A bucket was cleared to its end.
+    /// A bucket clear ran to completion.
     case clearedWhole
-    /// Of several clients that wanted one thing, one got it and another was told so.
+    /// One client won a race, and another was told that it had lost.
     case raceDecided
-    /// Acknowledged increments were all in the sum at the end.
+    /// A counter's final value included all acknowledged increments.
     case counted
-    /// Members of sets were added and removed, and it was right at the end.
+    /// Members were added to and removed from a collection, and its final contents were correct.
     case gathered
     /// A collection was a journal at the end.
     case appended
     /// A string was a journal at the end, and had all acknowledged writes.
     case patched
-    /// A client took an element out of a queue.
+    /// A client popped an element from a queue.
     case popped
     /// A list was long at the end.
     case sealed
-    /// Transactions of several keys had a serial order.
+    /// Multi-key transactions were checked to be serializable.
     case serialized
-    /// A reader has found the sum of the bank after transfers.
+    /// A reader verified the bank's balances after transfers.
     case audited
-    /// A transaction was left to a recovery.
+    /// A transaction needed recovery.
     case recovered
     /// A write missed its quorum after it had begun.
     case writeUnknown
@@ -181,9 +179,9 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case retried
     /// A node sent a record to a stale replica.
     case readRepaired
-    /// A node handed an operation to an owner.
+    /// A node forwarded an operation to an owner.
     case forwarded
-    /// A process was killed with written, unsynced bytes, which stayed.
+    /// A process was killed with unsynced writes, which survived.
     case killKeptStaged
     /// A power cut lost written bytes.
     case powerCutLostStaged
@@ -193,25 +191,26 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case powerCutLostMerge
     /// A message arrived on a connection that was already replaced.
     case staleConnection
-    /// A connection took the place of one that its node still believed in, and the node heard only of the new one.
+    /// A new connection replaced one that a node still considered open, and the node was not told that the old one had
+    /// closed.
     case connectionReplaced
     /// A member was declared dead.
     case declaredDead
-    /// A dot was lost before anyone but its coordinator saw it.
+    /// A dot was lost before any node other than its coordinator saw it.
     case dotLost
     /// A wall clock jumped back.
     case clockJumpedBack
-    /// A node said whose clock is wrong.
+    /// A node reported which clock is wrong.
     case clockNamed
-    /// A record rotted on its disk.
+    /// A record was corrupted on disk.
     case recordRotted
-    /// A node found a record that rotted.
+    /// A node detected a corrupt record.
     case corruptFound
-    /// A record that rotted was written again.
+    /// A corrupt record was repaired.
     case corruptHealed
     /// A node lost its disk.
     case diskLost
-    /// A node made up for a disk that it lost.
+    /// A node finished refilling a lost disk.
     case diskRefilled
     /// A hint was made durable.
     case hintKept
@@ -221,19 +220,19 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case hintsFull
     /// An exchange fetched records that were missing or different.
     case exchangeFetched
-    /// An exchange copied a partition of which its node held nothing.
+    /// An exchange copied a partition for which its node had no data.
     case exchangeCopied
     /// An exchange sent records that were missing or different.
     case exchangeSent
-    /// A node that owns nothing of the key coordinated a write.
+    /// A fallback node coordinated a write.
     case standInCoordinated
-    /// A client changed a bucket and was told so.
+    /// A change to a bucket's properties was acknowledged.
     case bucketSet
-    /// An operator changed a user or the mode of access and was told so.
+    /// A change to a user or to the access mode was acknowledged.
     case userSet
-    /// An operator was told that a user has lost something for good.
+    /// The revocation of a permission or secret was acknowledged.
     case rightTaken
-    /// A client was refused what its user may not do.
+    /// A request was denied for lack of permission.
     case requestDenied
     /// A node joined.
     case joined
@@ -241,21 +240,21 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case left
     /// A node that was dead was removed.
     case removedDead
-    /// A node took the place of another.
+    /// A node replaced another.
     case replaced
-    /// A change to a larger N was over at a node.
+    /// A node completed a change to a larger N.
     case replicasRaised
-    /// A change to a smaller N was over at a node.
+    /// A node completed a change to a smaller N.
     case replicasLowered
-    /// A proposal of another N was united with another one.
+    /// A proposal to change N was merged with another proposal.
     case replicasUnited
-    /// A node was started with an N that is not that of its cluster.
+    /// A node was started with a different N than its cluster has.
     case staleReplicas
-    /// A node ended at a marked point of a change of the ring.
+    /// A node crashed at a marked step of a ring change.
     case crashedInChange
-    /// A node removed an object that it owned no longer.
+    /// A node removed an object that it no longer owned.
     case rangeRemoved
-    /// An owner removed a tombstone that nobody needs any more.
+    /// An owner garbage-collected a tombstone.
     case tombstoneCollected
     /// A node was restarted with the newest format.
     case upgraded
@@ -315,7 +314,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case absent
     /// A node reported a fault of its own health.
     case healthFaultReported
-    /// A key that was written with and without ballots ended with a value that no later acknowledged write followed.
+    /// The final value of a key that was written with and without ballots was not older than any acknowledged write.
     case lastWriteKept
     /// A reader saw a write of a pipeline, and then found an earlier write of that pipeline.
     case pipelineOrdered
@@ -342,46 +341,46 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     /// An attempt at a cut failed because a node was late.
     case cutRepeated
 
-    /// The marks that only runs of the backup workload can meet.
+    /// The marks that only runs of the backup workload can reach.
     package static let ofBackups: [CoverageMark] = [
         .backupChecked, .backupWithoutNode, .backupLostView, .backupWarned, .backupOfHints, .backupOfPreparedTail,
         .backupOfFormerOwner, .backupOfLongList, .cutRepeated,
     ]
 
-    /// The marks that only runs of the strict workload can meet.
+    /// The marks that only runs of the strict workload can reach.
     package static let ofStrictKeys: [CoverageMark] = [
         .strictRead, .strictWrite, .strictTransaction, .strictRefused, .strictFenced, .strictUnknown, .becameStrict,
         .diskStalled, .leasesCutShort, .lastWriteKept, .pipelineOrdered, .leasesChecked, .trimmed,
     ]
 
-    /// The marks that only runs of the family `addresses` can meet.
+    /// The marks that only runs of the family `addresses` can reach.
     package static let ofAddresses: [CoverageMark] = [
         .addressesSwapped, .foreignClusterRefused, .crashedAfterID, .directoryWiped, .unusedClusterGivenUp,
         .seedAwaited,
     ]
 
-    /// In the order of their names.
+    /// Orders by name.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// What came of one run.
+/// The result of one run.
 package struct SimulationResult: Sendable {
     /// The seed of the run.
     package let seed: UInt64
     /// The hash of everything that happened.
     package let traceHash: TraceHash
-    /// How many events were taken.
+    /// The number of events processed.
     package let events: UInt64
-    /// How far the virtual clock came, in whole seconds.
+    /// The virtual time that elapsed, in whole seconds.
     package let virtualSeconds: Int
-    /// The cluster and the faults that the seed drew, for people.
+    /// A human-readable summary of the cluster and the faults that the seed drew.
     package let plan: String
-    /// The first promise broken, if any.
+    /// The first violation, if any.
     package let violation: Violation?
-    /// How often each mark was met.
+    /// How often each coverage mark was reached.
     package let marks: [CoverageMark: UInt64]
-    /// How often each point of a change of the ring was passed.
+    /// How often each ring change step was reached.
     package let steps: [RingStep: UInt64]
-    /// The points at which a node ended.
+    /// The ring change steps at which a node crashed.
     package let stepsCrashed: [RingStep]
 }

@@ -2,56 +2,58 @@ import GyreBase
 import GyreCausality
 import GyreNode
 
-/// The cluster, the workload and the rates of faults that one seed draws (swarm testing, Groce et al., ISSTA 2012: runs
-/// that leave features out find more than runs that use all of them a little).
+/// The cluster, the workload and the fault rates that one seed draws.
+///
+/// This is swarm testing (Groce et al., ISSTA 2012): runs that omit some features find more bugs than runs that use
+/// every feature a little.
 struct SimulationPlan: Sendable {
-    /// How many nodes there are.
+    /// The number of initial nodes.
     var nodeCount = 3
-    /// How many machines there are that may join later.
+    /// The number of machines that may join later.
     var spareCount = 0
-    /// The points of a change of the ring at which a node ends, once each.
+    /// The ring change steps at which a node may crash, once per step.
     var armedSteps: [RingStep] = []
-    /// Nothing goes wrong but that nodes join and leave: then no client may be left without an answer.
+    /// Whether the only disturbances are planned ring changes. Every client request must then be answered.
     var isGentle = false
-    /// How long owners wait before they propose a change, and leave it to each other: no promise may hang on it.
+    /// The delays before owners propose a ring change. No guarantee may depend on their values.
     var ringChange = RingChangeOptions()
-    /// N.
+    /// N, the number of replicas.
     var replicas = 3
-    /// R.
+    /// R, the read quorum.
     var reads = 2
-    /// W.
+    /// W, the write quorum.
     var writes = 2
-    /// Every N that operators may ask for, that of the start among them; empty where it stays.
+    /// The values of N that operators may request, including the initial one. Empty if N never changes.
     var replicaChoices: [Int] = []
     /// Whether nodes are started without R and W, so that these follow N.
     var hasDefaultQuorum = false
-    /// Q.
+    /// Q, the number of partitions.
     var partitionCount = 16
-    /// Over how long the first starts of the nodes are spread. Where that is long, some found the cluster before others come.
+    /// The period over which the nodes first start. If it is long, some nodes found the cluster before the others
+    /// start.
     var startSpread = TimeSpan.milliseconds(300)
-    /// Whether clients come while the cluster is being founded, and a node may end meanwhile and be away for a while.
+    /// Whether clients start while the cluster is being founded. A node may also crash during that time.
     var opensEarly = false
-    /// The families of faults that happen.
+    /// The fault families that occur in this run.
     var faults: [FaultClass] = []
-    /// How the links misbehave while faults go on.
+    /// The latencies and fault rates of the links while faults are injected.
     var links = LinkRates()
     /// The mean time between two faults of one family.
     var faultInterval = TimeSpan.seconds(5)
-    /// How long a sync usually takes at most.
+    /// The usual upper bound on the duration of a disk sync.
     var syncMost = TimeSpan.milliseconds(4)
-    /// How many clients there are.
     var clientCount = 6
-    /// How many keys they use.
+    /// The number of keys that the clients use.
     var keyCount = 6
     /// The mean pause between two operations of one client.
     var thinkTime = TimeSpan.milliseconds(150)
-    /// Of 100 operations, how many are gets.
+    /// The percentage of operations that are gets.
     var getPercent: UInt64 = 40
-    /// Of 100 operations, how many are deletes.
+    /// The percentage of operations that are deletes.
     var deletePercent: UInt64 = 8
-    /// Whether healthy nodes stand in for owners that cannot be reached.
+    /// Whether fallback nodes replace unreachable owners (sloppy quorums).
     var isSloppy = true
-    /// How many bytes of hints a node takes.
+    /// The size limit of each node's hint store.
     var hintBytesMax: UInt64 = 1 << 30
     /// Whether hints remain for seconds after their target has returned.
     var deliversHintsSlowly = false
@@ -61,16 +63,16 @@ struct SimulationPlan: Sendable {
     var exchangeInterval = TimeSpan.seconds(10)
     /// The bucket of all keys.
     var bucket = "b"
-    /// Whether nothing hinders the nodes to know what time it is: clocks are wrong by minutes at most, and one node at a time ends. Then no
-    /// write may be dated earlier than one that was acknowledged before it began.
+    /// Whether the nodes can always determine the cluster time: clocks are wrong by at most minutes, and only one node
+    /// is down at a time. Each write must then have a later timestamp than any write acknowledged before it began.
     var keepsOrder = true
-    /// Whether clients change properties of buckets now and then.
+    /// Whether clients occasionally change bucket properties.
     var setsBuckets = false
-    /// Whether operators change users and permissions now and then, and clients ask as these users.
+    /// Whether operators occasionally change users and permissions, and clients send requests as these users.
     var managesUsers = false
-    /// Whether several clients want one thing at the same time now and then.
+    /// Whether clients occasionally race for the same key.
     var races = false
-    /// Whether coordinators send during their own sync.
+    /// Whether coordinators replicate a write before their local sync has finished.
     var sendsEarly = false
     /// Whether Redis clients use counters, collections and transactions.
     var speaksRedis = false
@@ -80,46 +82,47 @@ struct SimulationPlan: Sendable {
     var switchesMode = false
     /// The clients of `--workload strict`; nil in other runs.
     var strict: StrictPlan?
-    /// Whether nodes are dialled at several addresses: a new connection then takes the place of one that still seems to be open, and
-    /// nobody is told that the old one is gone.
+    /// Whether a new connection silently replaces one that still seems open, as happens when a node is dialled at
+    /// several addresses.
     var replacesConnections = false
     /// Whether clients list the bucket now and then.
     var lists = false
-    /// Whether clients clear the bucket now and then, and delete nothing else.
+    /// Whether clients occasionally clear the bucket. They then send no other deletes.
     var clears = false
-    /// How long a node that ended stays away at most, in milliseconds. In long runs some stay away for minutes.
+    /// The maximum downtime of a crashed node, in milliseconds. In long runs it can be minutes.
     var absenceMost: Int64 = 5_000
-    /// Whether tombstones are collected, and how soon; a few at a time, so that rounds go on wherever others began.
+    /// Whether tombstones are collected. `deletion` uses small batches, so that each round continues where another left
+    /// off.
     var collects = true
     var deletion = DeletionOptions()
     /// The format at which all nodes start.
     var format = FormatVersion.newest
     /// The mean time between two restarts of an upgrade.
     var upgradeInterval = TimeSpan.seconds(5)
-    /// The region, and the third number of its addresses.
+    /// The region's settings. `network` is the third octet of its nodes' addresses.
     var regions = RegionOptions()
     var network = 0
-    /// Whether partitions are compared without a cause.
+    /// Whether anti-entropy compares partitions periodically, without a trigger.
     var comparesInRounds = true
     /// Whether a refused hint leads to a comparison.
     var comparesMissedWrites = true
-    /// How many dots a node leases at once: few, so that leases are renewed within a run.
+    /// The number of dots that a node leases at once. It is small, so that leases are renewed within a run.
     var leaseBlock: UInt64 = 64
     /// Whether the nodes ignore the limits and intervals of this plan, and use those of a server without options.
     var usesServerDefaults = false
     /// Whether the messages of the Redis layer arrive in the order in which they were sent, as they do over TCP.
     var keepsPublishOrder = false
 
-    /// All machines.
+    /// The number of machines, including spares.
     var machineCount: Int { self.nodeCount + self.spareCount }
 
     /// Every N that the run may have.
     var everyReplicas: [Int] { self.replicaChoices.isEmpty ? [self.replicas] : self.replicaChoices }
 
-    /// R at that N: worked out here once more, so that the checkers do not take the nodes' word for it.
+    /// R for the given N. It is computed here independently, so that the checkers do not rely on the nodes.
     func reads(at replicas: Int) -> Int { self.hasDefaultQuorum ? replicas / 2 + 1 : min(self.reads, replicas) }
 
-    /// W at that N.
+    /// W for the given N.
     func writes(at replicas: Int) -> Int { self.hasDefaultQuorum ? replicas / 2 + 1 : min(self.writes, replicas) }
 
     /// Whether fallback nodes can serve the Redis database at some time in the run.
@@ -136,10 +139,10 @@ struct SimulationPlan: Sendable {
         return self.isSloppy && !isAlwaysStrict
     }
 
-    /// Whether some N leaves keys on one disk, so that none may be lost.
+    /// Whether N can be 1 in this run, in which case no disk may be lost.
     var hasSingleCopies: Bool { self.everyReplicas.contains(1) }
 
-    /// A plan in which nothing is drawn: no faults, and one client that does what it is told.
+    /// Creates a fixed plan with no faults and one scripted client.
     init(nodeCount: Int) {
         self.nodeCount = nodeCount
         self.clientCount = 1
@@ -155,7 +158,7 @@ struct SimulationPlan: Sendable {
         self.reads = 1 + Int(random.below(most))
         self.writes = 1 + Int(random.below(most))
         if random.chance(1, in: 2) {
-            // Half of all runs overlap reads and writes, as clusters in use do.
+            // In half of all runs, read and write quorums overlap, as they do in production clusters.
             self.reads = self.replicas / 2 + 1
             self.writes = self.replicas / 2 + 1
         }
@@ -185,20 +188,20 @@ struct SimulationPlan: Sendable {
             self.absenceMost = 180_000
             self.faultInterval = .seconds(random.within(20...60))
         }
-        // Drawn last, so that runs without it are what they were.
+        // Drawn last, so that it does not change the earlier random choices.
         if options.faults.contains(.membership), random.chance(3, in: 4) { self.drawMembership(options, &random) }
         self.scaleToNodeCount()
         self.drawSicknesses(options)
     }
 
-    /// Tombstones are collected, with so much time between rounds.
+    /// Enables tombstone collection, with `interval` between rounds.
     mutating func collect(every interval: TimeSpan) {
         self.collects = true
         self.deletion.restInterval = interval
         self.deletion.retryInterval = interval
     }
 
-    /// A cluster that can lose a node, machines that may join, and points at which nodes end.
+    /// Draws a cluster that can tolerate losing a node, spare machines, and the ring change steps at which nodes crash.
     private mutating func drawMembership(_ options: SimulationOptions, _ random: inout SeededRandom) {
         self.faults.append(.membership)
         if options.nodes == nil { self.nodeCount = max(3, min(5, self.nodeCount)) }
@@ -215,16 +218,16 @@ struct SimulationPlan: Sendable {
         guard random.chance(1, in: 4) else { return }
         self.ringChange.settleDelay = .milliseconds(random.within(0...50))
         self.ringChange.proposalDelay = .milliseconds(random.within(0...20))
-        // Pages wait for their turn, across whatever happens meanwhile.
+        // Throttle the transfer, so that other events occur between its pages.
         self.ringChange.fetchRate = 2_000
         self.ringChange.fetchRateOfSeveral = 2_000
     }
 
-    /// A cluster whose N changes, and points at which nodes end.
+    /// Draws a cluster whose N changes, and the ring change steps at which nodes crash.
     mutating func drawReplicas(_ options: SimulationOptions, _ random: inout SeededRandom) {
         self.faults.append(.replicas)
         if options.nodes == nil { self.nodeCount = max(3, min(5, self.nodeCount)) }
-        // Disks are lost only where no N is 1.
+        // Often exclude N = 1, because disks can be lost only in runs where N is never 1.
         let most = max(2, min(5, self.nodeCount))
         let choices = Array((most > 2 && random.chance(1, in: 2) ? 2 : 1)...most).shuffled(using: &random)
         self.replicaChoices = Array(choices.prefix(2 + Int(random.below(3))))
@@ -241,7 +244,7 @@ struct SimulationPlan: Sendable {
             let steps = RingStep.allCases.shuffled(using: &random)
             self.armedSteps = Array(steps.prefix(random.chance(1, in: 4) ? steps.count : Int(random.below(7))))
         }
-        // Hints and exchanges would mend what a wrong rule leaves before anybody reads it.
+        // Limit hints and anti-entropy, which would repair the effect of a bug before a read could detect it.
         guard random.chance(1, in: 3) || options.plantedBug != nil, !self.isGentle else { return }
         (self.isSloppy, self.hintBytesMax, self.exchangeInterval) = (false, 0, .seconds(30))
         self.comparesMissedWrites = false
@@ -271,7 +274,7 @@ struct SimulationPlan: Sendable {
         self.switchesMode = bug == nil && random.chance(1, in: 3)
     }
 
-    /// Leaves out the workloads whose guarantees nodes of the starting format do not give.
+    /// Disables the workloads whose guarantees the starting format does not provide.
     mutating func restrictWorkloadToFormat() {
         if self.format < .messages { self.speaksRedis = false }
         if self.format < .tombstoneGC {
@@ -284,7 +287,8 @@ struct SimulationPlan: Sendable {
         }
     }
 
-    /// Exchanges and hints mend within seconds what this mistake leaves, so it takes slow disks, few keys and many power cuts to see.
+    /// Tunes the plan to expose `readBeforeSync`. Anti-entropy and hints repair its effects within seconds, so
+    /// detection needs slow disks, few keys and frequent power cuts.
     private mutating func sharpen() {
         self.syncMost = .milliseconds(20)
         self.faultInterval = .milliseconds(1_000)
@@ -294,7 +298,7 @@ struct SimulationPlan: Sendable {
         self.exchangeInterval = .seconds(30)
     }
 
-    /// A round that goes wrong does harm only where something old is under way at that moment.
+    /// Tunes the plan to expose a collection bug, which does harm only if an old write is in flight during the round.
     private mutating func sharpenCollection(_ bug: PlantedBug) {
         self.nodeCount = max(4, self.nodeCount)
         self.deletion.retryInterval = .milliseconds(50)
@@ -314,13 +318,13 @@ struct SimulationPlan: Sendable {
             self.links.reorderPerMille = 3
             self.links.reorderDelayMost = .seconds(10)
         case .markersOvertake:
-            // Old messages are on their way for seconds.
+            // Keep old messages in flight for seconds.
             self.faults = [.network]
             (self.replicas, self.reads, self.writes) = (3, 2, 1)
             self.links.reorderPerMille = 300
             self.links.reorderDelayMost = .seconds(3)
         case .collectUnasked:
-            // Without hints, an owner misses a delete until an exchange tells it.
+            // Without hints, an owner learns of a missed delete only through anti-entropy.
             self.hintBytesMax = 0
             self.comparesMissedWrites = false
             self.exchangeInterval = .seconds(30)
@@ -335,7 +339,7 @@ struct SimulationPlan: Sendable {
         self.links.latencySpread = .microseconds(random.within(200...3_000))
     }
 
-    /// One line for people.
+    /// A one-line summary for display.
     var summary: String {
         let faults = self.faults.isEmpty ? "none" : self.faults.map(\.rawValue).joined(separator: ",")
         let formats = self.faults.contains(.upgrade) ? "\(self.format)->\(FormatVersion.newest)" : "\(self.format)"

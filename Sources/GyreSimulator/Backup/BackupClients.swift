@@ -1,10 +1,10 @@
 import GyreBase
 import GyreRedis
 
-/// The Redis clients of `--workload backup`, and what they were told.
+/// The Redis clients of `--workload backup`, and the replies that they received.
 ///
 /// They transfer money, rename keys and move jobs between long lists in transactions. They also set keys that are never
-/// used again, and delete them later.
+/// reused, and delete them later.
 final class BackupClients {
     /// A key that is set once, and perhaps deleted.
     struct Note {
@@ -18,17 +18,17 @@ final class BackupClients {
     static let jobCount = 24
     static let lists = ["jobs:a", "jobs:b", "jobs:c"]
     private static let clientCount = 3
-    /// The oldest note is deleted when there are more.
+    /// When there are more deletable notes than this, the oldest is deleted.
     private static let deletableNotesMax = 12
-    /// One of this many notes is never deleted, so that every later backup must have it.
+    /// One in this many notes is never deleted, so every later backup must contain it.
     private static let keptOdds = 3
 
     private unowned let world: SimWorld
     private var random: SeededRandom
-    /// By the number in their key.
+    /// Indexed by the number in the note's key.
     private(set) var notes: [Note] = []
     private var deletableNotes: [Int] = []
-    /// When each acknowledged transfer was acknowledged.
+    /// The time of each transfer's acknowledgment.
     private(set) var transfersAt: [Instant] = []
     private var burstEnds = Instant.start
 
@@ -44,7 +44,7 @@ final class BackupClients {
 
     private var now: Instant { self.world.queue.now }
 
-    /// Writes the keys that are only moved afterward.
+    /// Creates the keys and jobs that the clients later rename and move.
     func createKeys() throws(Violation) {
         var commands = (0..<Self.renamedCount).map { "SET \(Self.renamedKeys($0)[0]) \($0)" }
         commands += (1...Self.jobCount).map { "RPUSH \(Self.lists[0]) \(BacklogHistory.padding)\($0)" }
@@ -56,7 +56,7 @@ final class BackupClients {
         }
     }
 
-    /// Lets the clients work until the world stops serving them.
+    /// Starts the clients. They run until the world stops serving.
     func start() {
         for _ in 0..<Self.clientCount { self.sendRepeatedly() }
     }

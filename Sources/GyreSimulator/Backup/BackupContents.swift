@@ -4,7 +4,7 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// The records of one simulated backup, and the checks of its promise (INV 40).
+/// The records of one simulated backup, and the checks of its consistency (INV 40).
 struct BackupContents {
     private var records: [ObjectName: Siblings] = [:]
 
@@ -22,9 +22,10 @@ struct BackupContents {
         }
     }
 
-    /// Checks a backup whose last attempt at a cut `began` then.
+    /// Checks the backup. `began` is the start time of its last cut attempt.
     func check(against clients: BackupClients, began: Instant) throws(Violation) {
-        // Everything that was acknowledged before the cut began, or before a write in the backup began, must be there.
+        // The backup must contain every write that was acknowledged before the cut began, or before any write in the
+        // backup began.
         var horizon = began
         for (number, note) in clients.notes.enumerated() where self.version(BackupClients.noteKey(number)) != nil {
             horizon = max(horizon, note.began)

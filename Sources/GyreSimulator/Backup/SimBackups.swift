@@ -53,7 +53,7 @@ final class SimBackups {
         self.attempt()
     }
 
-    /// Starts a burst of writes, and returns by how much the `hold` is delayed.
+    /// Starts a burst of writes, and returns the delay to add to the `hold` message.
     func onHoldSent() -> TimeSpan {
         self.clients.burst(for: .milliseconds(40))
         self.world.strikeDuringBackup(within: .milliseconds(20), odds: 100)
@@ -100,7 +100,7 @@ final class SimBackups {
         }
     }
 
-    /// Everything has been read.
+    /// Checks the backup after all its records have been read.
     func finish(_ contents: BackupContents, _ ledger: CutLedger) throws(Violation) {
         for view in ledger.report.views { self.ask(.view(view.number, .close), at: view.node) { _ in } }
         self.previous = contents.sorted

@@ -68,7 +68,7 @@ final class SimCutReader {
         self.start()
     }
 
-    /// Copies a partition from the owner at `place` on, and then the later partitions.
+    /// Copies a partition from each of its owners, starting at index `place`, and then copies the remaining partitions.
     private func copy(_ partition: Int, from place: Int = 0) throws(Violation) {
         guard partition < self.shape.partitionCount else { return try self.backups.finish(self.contents, self.ledger) }
         let owners = self.ledger.report.owners[partition]

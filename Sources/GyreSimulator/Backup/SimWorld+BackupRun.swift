@@ -32,7 +32,8 @@ extension SimulationPlan {
         self.deletion.countMax = 64
         self.sendsEarly = options.seed % 4 == 3
         self.replacesConnections = random.chance(1, in: 4)
-        // A backup promises something only while few nodes are down, so the faults are rarer than in other runs.
+        // A backup is guaranteed to be consistent only while few nodes are down, so faults are rarer than in other
+        // runs.
         self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
         self.thinkTime = .milliseconds([15, 40, 100][Int(random.below(3))])
         self.deliversHintsSlowly = random.chance(1, in: 3)
@@ -98,7 +99,8 @@ extension SimWorld {
         }
     }
 
-    /// Faults at random times seldom meet a cut, so one of `odds` calls aims a fault at a node within `span`.
+    /// Schedules a fault at a random node within `span`, in one of `odds` calls. Faults at random times would seldom
+    /// coincide with a cut.
     func strikeDuringBackup(within span: TimeSpan, odds: UInt64) {
         let families = self.plan.faults.filter { [.crash, .power, .pause, .network].contains($0) }
         guard self.injectsFaults, self.faultRandom.chance(1, in: odds),
@@ -116,7 +118,7 @@ extension SimWorld {
         self.arrivals = self.arrivals.map { $0.advanced(by: delay) }
     }
 
-    /// The planted bug `resumeBeforeRelease`: a node resumes when its view is open, and still confirms its hold.
+    /// The injected bug `resumeBeforeRelease`: a node resumes when its view is open, and still confirms its hold.
     func resumeEarly(_ message: PeerMessage, from index: Int, to coordinator: NodeID) {
         guard self.options.plantedBug == .resumeBeforeRelease, case .cut(let attempt, .holding(let view, _)) = message
         else { return }

@@ -5,10 +5,11 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Every write of one key that was ever attempted at a disk, with its causal history as a plain set.
+/// Every write of one key that reached a disk, with its causal history as a plain set. Pure value; not shared between
+/// threads.
 ///
-/// Histories are taken where writes happen: at the coordinator's disk, which the simulator sees. Against them every
-/// context that a disk, a peer or a client ever gets to see is checked. Pure value; not shared between threads.
+/// Writes are recorded at the coordinator's disk, which the simulator observes. Every causal context that a disk, a
+/// peer or a client sees is checked against them.
 ///
 /// In a bucket with ballots, the sets also record which writes a ballot pins. A marked write that was never
 /// acknowledged may be dropped by any higher ballot. An acknowledged one may be missing only if a write with a higher
@@ -22,19 +23,19 @@ import NIOCore
 struct KeyHistory: Sendable {
     /// One put as its coordinator applied it.
     struct Entry: Sendable {
-        /// The write's name.
         let dot: Dot
-        /// The client's number of the write.
+        /// The number that the client gave the write.
         let write: UInt64
         /// A hash of the value.
         let valueHash: UInt64
-        /// When its coordinator says that it was written.
+        /// The timestamp that the coordinator assigned.
         var time: HybridTime
-        /// What the coordinator's record had seen once it was applied, this write included.
+        /// The causal history of the coordinator's record after the put, including this write.
         var closure: BitSet
-        /// Older writes that its coordinator still showed beside it.
+        /// The older writes that remained as siblings on the coordinator.
         var siblings: BitSet
-        /// What it superseded: all that its declared context covers, or all that an overwriting coordinator held.
+        /// The writes that this one superseded: those covered by the client's context or, for an overwrite, those
+        /// stored on the coordinator.
         var superseded: BitSet
         /// The ballot under which it was written, if the key was strict.
         let proposal: WriteProposal?
@@ -44,34 +45,36 @@ struct KeyHistory: Sendable {
         var deleted = false
         /// Whether its coordinator's disk lost it before it was synced.
         var lost = false
-        /// Whether anyone but its coordinator's disk ever held it.
+        /// Whether the write was ever stored anywhere other than on its coordinator's disk.
         var escaped = false
-        /// Whether it was safe until the last disk that held it was lost or rotted.
+        /// Whether the write was durable until its last copy was lost or corrupted.
         var wentWithDisk = false
 
-        /// Whether an owner has removed the tombstone that covered it: then nobody may show it again, and nobody need know of it.
+        /// Whether an owner has collected the tombstone that covered the write. The write must then never reappear, and
+        /// contexts need not cover it.
         var isBuried = false
 
-        /// Whether it may be absent without a reason.
+        /// Whether the write may be absent although nothing superseded or deleted it.
         var vanished: Bool { self.isBuried || self.lost && !self.escaped }
     }
 
-    /// The key, for messages.
+    /// The key, for error messages.
     let name: ObjectName
-    /// By index, in the order of being applied.
+    /// The writes, in the order in which they were applied.
     private(set) var entries: [Entry] = []
     private var indices: [Dot: Int] = [:]
     private var indicesByWrite: [UInt64: [Int]] = [:]
-    /// Writes told to a client as stored.
+    /// The writes that were acknowledged to a client.
     var acknowledged: Set<UInt64> = []
-    /// What acknowledged deletes removed.
+    /// The writes that acknowledged deletes have removed.
     var deletedForGood = BitSet()
     /// The highest ballot that a record of the key has had.
     private var highestBallot = WriteBallot.zero
-    /// Contexts that were found sound since the last write, by hash of the record.
+    /// The hashes of the records that have passed verification since the history last changed.
     private var verified: Set<UInt64> = []
-    /// Whether a delete may leave a value that its coordinator had seen, as a clear does with one that is new. Whoever hears of that delete first
-    /// does not know of the value yet, and takes it in when it comes.
+    /// Whether clients clear this key's bucket. Unlike other deletes, a clear can spare a recent value that its
+    /// coordinator has seen. A replica that receives the delete first does not know that value yet, and accepts it when
+    /// it arrives.
     let isCleared: Bool
 
     init(name: ObjectName, isCleared: Bool) {
@@ -79,10 +82,11 @@ struct KeyHistory: Sendable {
         self.isCleared = isCleared
     }
 
-    /// The index of the write named `dot`, if it is one of this key.
+    /// The index of the write with this dot, or nil if it is not a write to this key.
     func index(of dot: Dot) -> Int? { self.indices[dot] }
 
-    /// The puts that stored the client's write number `write`: several when a retry met a new life of a coordinator.
+    /// The indices of the puts that stored the client's write number `write`. There are several if a retry reached a
+    /// new incarnation of the coordinator.
     func indices(of write: UInt64) -> [Int] { self.indicesByWrite[write] ?? [] }
 
     /// The writes that `context` covers.
@@ -97,7 +101,7 @@ struct KeyHistory: Sendable {
         return set
     }
 
-    /// Takes in a put that a coordinator is about to apply over `before`; returns its index.
+    /// Records a put that a coordinator is about to apply to the record `before`. Returns its index.
     mutating func apply(_ version: Version, write: UInt64, seen: Seen, proposal: WriteProposal?, before: NaiveRecord)
         throws(Violation) -> Int
     {
@@ -121,7 +125,8 @@ struct KeyHistory: Sendable {
         return index
     }
 
-    /// Takes in a delete that a coordinator is about to apply over `before`; returns what it removes.
+    /// Records a delete that a coordinator is about to apply to the record `before`. Returns the writes that it
+    /// removes.
     mutating func applyDelete(seen: Seen, before: NaiveRecord) -> BitSet {
         let removed = self.declared(seen, before: before)
         for index in removed { self.entries[index].deleted = true }
@@ -129,14 +134,17 @@ struct KeyHistory: Sendable {
         return removed
     }
 
-    /// The disk has dated the version under its dot, maybe later than its node did.
+    /// Records the timestamp that the disk stored for a version, which may be later than the one that the node
+    /// assigned.
     mutating func noteTime(of version: Version) {
         if let index = self.indices[version.dot] { self.entries[index].time = version.time }
     }
 
-    /// INV 15: the puts that stored `write` are dated later than those of `earlier`, which were acknowledged before it began, and so are
-    /// not hidden by them where the last write wins. Only the first `count` puts of the key can have been acknowledged by then.
-    /// What a node that `isAlone` no longer shows cannot come back, and so hides nothing.
+    /// INV 15: checks that the puts of `write` have later timestamps than the writes in `earlier`, which were
+    /// acknowledged before it began. Otherwise last-write-wins would hide it.
+    ///
+    /// Only the first `count` puts of the key can have been acknowledged by then. In a single-node cluster (`isAlone`),
+    /// a value that is no longer stored cannot reappear, so it hides nothing.
     func checkOrder(of write: UInt64, after earlier: [UInt64], among count: Int, isAlone: Bool) throws(Violation) {
         for old in earlier.flatMap({ self.indices(of: $0) }) where old < count && !self.entries[old].lost {
             for new in self.indices(of: write)
@@ -176,14 +184,14 @@ struct KeyHistory: Sendable {
         return !isAcknowledged && self.highestBallot > proposal.ballot
     }
 
-    /// The coordinator's disk lost the write named `dot` before it was synced.
+    /// Records that the coordinator's disk lost the write with this dot before syncing it.
     mutating func lose(_ dot: Dot) {
         guard let index = self.indices[dot] else { return }
         self.entries[index].lost = true
         self.verified.removeAll(keepingCapacity: true)
     }
 
-    /// The last disk that held the write named `dot` was lost or rotted.
+    /// Records that the last copy of the write with this dot was lost or corrupted.
     mutating func goWithDisk(_ dot: Dot) {
         guard let index = self.indices[dot] else { return }
         if !self.entries[index].lost { self.entries[index].wentWithDisk = true }
@@ -191,7 +199,7 @@ struct KeyHistory: Sendable {
         self.lose(dot)
     }
 
-    /// A message that left before a disk went may still bring what went with it.
+    /// Notes lost writes that have reappeared. A message sent before the disk was lost can still deliver them.
     private mutating func noteReturn(in seen: BitSet) {
         for index in self.entries.indices where self.entries[index].wentWithDisk && seen.contains(index) {
             self.entries[index].wentWithDisk = false
@@ -200,16 +208,16 @@ struct KeyHistory: Sendable {
         }
     }
 
-    /// A tombstone that covered `writes` is collected.
+    /// Records that a tombstone covering `writes` was garbage-collected.
     mutating func bury(_ writes: BitSet) {
         for index in writes { self.entries[index].isBuried = true }
         self.verified.removeAll(keepingCapacity: true)
     }
 
-    /// Whether the write number `write` was deleted for good.
+    /// Whether the write number `write` was deleted and its tombstone collected.
     func isBuried(write: UInt64) -> Bool { self.indices(of: write).contains { self.entries[$0].isBuried } }
 
-    /// Someone other than its coordinator's disk holds the write at `index`.
+    /// Records that the write at `index` is stored somewhere other than on its coordinator's disk.
     mutating func noteEscape(_ index: Int) { self.entries[index].escaped = true }
 
     private func declared(_ seen: Seen, before: NaiveRecord) -> BitSet {
@@ -223,11 +231,13 @@ struct KeyHistory: Sendable {
     /// The key's bytes as text.
     var text: String { String(buffer: self.name.key) }
 
-    /// What `siblings` says as sets, once every claim in it was found to be true.
+    /// Verifies a record against the history, and returns it as sets of writes.
     ///
-    /// INV 1b: every value was attempted. INV 3: every dot names the value it was issued for. INV 4: every context entry is
-    /// a dot of this key; what is covered comes with its own past; what is covered and not shown was superseded or deleted
-    /// by something that is covered, too; what is shown was not.
+    /// - INV 1b: Every value comes from an attempted write.
+    /// - INV 3: Every dot has the value for which it was issued.
+    /// - INV 4: Every context entry is a dot of this key. The context covers the causal past of each write that it
+    ///   covers. A covered write is absent only if it was deleted, or superseded by another covered write. A superseded
+    ///   write is never present.
     mutating func verify(_ siblings: Siblings, where place: @autoclosure () -> String) throws(Violation) -> NaiveRecord
     {
         var record = NaiveRecord()
@@ -262,24 +272,24 @@ struct KeyHistory: Sendable {
         return record
     }
 
-    /// Whether an entry of a context is a dot of this key. That of a clear may end just before one.
+    /// Whether a context entry is a dot of this key. The context of a clear may also end just before such a dot.
     private func isKnown(_ entry: Dot) -> Bool {
         self.indices[entry] != nil || VersionVector.ofAbsence.covers(entry)
             || self.isCleared && self.indices[Dot(node: entry.node, counter: entry.counter + 1)] != nil
     }
 
-    /// Writes that their coordinator's disk lost before anyone else heard of them, and those whose tombstone was collected. Later dots
-    /// of the same coordinator cover them, which is as good as never having been written.
+    /// The writes that were lost before they left their coordinator's disk, and those whose tombstones were collected.
+    /// Later dots of the same coordinator cover them, so they count as never written.
     private var vanished: BitSet {
         var set = BitSet()
         for (index, entry) in self.entries.enumerated() where entry.vanished { set.insert(index) }
         return set
     }
 
-    /// Writes that nobody is owed.
+    /// The writes that no replica is required to have.
     var forgotten: BitSet { self.vanished }
 
-    /// Whether two records say the same, writes that vanished aside.
+    /// Whether two records are equal, ignoring vanished writes.
     func agree(_ a: NaiveRecord, _ b: NaiveRecord) -> Bool {
         if a == b { return true }
         return a.unmarked == b.unmarked && a.pinned == b.pinned && a.ballot == b.ballot

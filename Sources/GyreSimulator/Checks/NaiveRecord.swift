@@ -1,13 +1,13 @@
 import BitCollections
 import GyreCausality
 
-/// What a record says, as sets of writes instead of vectors: the naive twin of `Siblings`.
+/// A record represented as sets of writes instead of version vectors. It is the reference model for `Siblings`.
 struct NaiveRecord: Hashable, Sendable {
     /// The writes that are shown until another write supersedes them.
     var unmarked = BitSet()
     /// The writes that were proposed under `ballot`. They are shown until a higher ballot drops them.
     var pinned = BitSet()
-    /// All writes ever heard of, live ones included.
+    /// All writes that the record has seen, including the live ones.
     var seen = BitSet()
     /// The highest ballot of a strict key, and zero for all other keys.
     var ballot = WriteBallot.zero
@@ -15,8 +15,8 @@ struct NaiveRecord: Hashable, Sendable {
     /// The writes whose values are shown.
     var live: BitSet { self.pinned.isEmpty ? self.unmarked : self.unmarked.union(self.pinned) }
 
-    /// What both together know. An unmarked value is kept unless the other side has seen it and does not show it. The
-    /// higher ballot decides which values are pinned.
+    /// Merges another record into this one. An unmarked value is kept unless the other record has seen it and no longer
+    /// contains it. The higher ballot decides which values are pinned.
     mutating func merge(_ other: NaiveRecord) {
         let theirs = other.unmarked.subtracting(self.seen.subtracting(self.unmarked))
         self.unmarked.subtract(other.seen.subtracting(other.unmarked))
@@ -29,7 +29,7 @@ struct NaiveRecord: Hashable, Sendable {
         }
     }
 
-    /// Takes away the writes that a put or a delete supersedes.
+    /// Removes the writes that a put or a delete supersedes.
     mutating func remove(_ writes: BitSet) {
         self.unmarked.subtract(writes)
         self.pinned.subtract(writes)

@@ -2,9 +2,10 @@ import BitCollections
 import GyreBase
 import GyreCausality
 
-/// What clearing a bucket must remove, and what not (INV 17).
+/// Checks which writes a bucket clear must remove and which it must keep (INV 17).
 extension Oracle {
-    /// A clear removes nothing that was sent after the last moment which anybody was told. What was replaced, deleted or lost before it may cover.
+    /// Checks that a clear removes no write that was sent after the latest `Moment` returned to a client. Writes that
+    /// were already superseded, deleted or lost are exempt.
     func checkClear(of removed: BitSet, _ key: Int, at node: Int) throws(Violation) {
         guard self.judgesClears else { return }
         for index in removed {
@@ -22,11 +23,12 @@ extension Oracle {
         }
     }
 
-    /// A client is told that the bucket is cleared: these writes, acknowledged before it asked for that, are gone for good. `durable` is
-    /// what is safe on disks; where one was lost since, it may have taken the end of a write along.
+    /// Checks an acknowledged clear: `writes`, which were acknowledged before it began, must be permanently deleted.
+    /// `durable` has the records on all disks. The check is relaxed if a disk was lost, because a delete may have been
+    /// lost with it.
     ///
-    /// Only the first `count` puts of the key are checked. A client that missed its acknowledgment can send the write again
-    /// during the clear, and a restarted coordinator then applies it as a new write.
+    /// Only the first `count` puts of the key are checked. A client that missed its acknowledgment can send the write
+    /// again during the clear, and a restarted coordinator then applies it as a new write.
     mutating func onCleared(
         _ writes: [UInt64], of name: ObjectName, among count: Int, durable: [Siblings], hasLostDisk: Bool
     ) throws(Violation) {

@@ -5,28 +5,29 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Knows everything that happened in a run and checks every record, reply and acknowledgement against it.
+/// Tracks everything that happens in a run, and checks every record, reply and acknowledgment against it.
 ///
-/// The numbers of the invariants are those of `docs/internals/testing.md`. Pure value; not shared between threads.
+/// The invariants are numbered as in `docs/internals/testing.md`. Pure value; not shared between threads.
 struct Oracle: Sendable {
     /// The history of each key.
     var keys: [KeyHistory]
     private let keyIndices: [ObjectName: Int]
-    /// By node and place: what the node's disk holds, written but unsynced bytes included.
+    /// The expected contents of each node's disk, including unsynced writes.
     private var twins: [[Place: NaiveRecord]]
-    /// By node: places touched and dots issued since the last sync, with the batch that they are in.
+    /// For each node, the places changed and the dots issued since the last sync, with their batch numbers.
     private var unsynced: [[(place: Place, batch: Int, dot: Dot?)]]
     /// Every dot ever issued.
     private var issued: Set<Dot> = []
-    /// Which write was applied by which life of which node.
+    /// Records which incarnation of which node has applied each write.
     private var applied: Set<Application> = []
-    /// By write: how often its client has sent it to a node that runs.
+    /// For each write, how many times its client has delivered it to a running node.
     private var sent: [UInt64: Int] = [:]
-    /// How many moments clients were told by nodes, and by write how many of them before it was first sent.
+    /// The number of `Moment` replies so far. `momentsBefore` has this count for the time when each write was first
+    /// sent.
     private(set) var momentsTold = 0
     private(set) var momentsBefore: [UInt64: Int] = [:]
-    /// Whether it is known what a clear must remove: every delete is one of a clear, and no clock is wrong by days. Versions of nodes that
-    /// cannot be asked are told apart by their dates.
+    /// Whether clears are checked. This requires that all deletes come from clears, and that no clock is wrong by days,
+    /// because a clear judges the versions of unreachable nodes by their timestamps.
     var judgesClears = false
 
     /// A key's record among the objects of a node, or among its hints for `target`.
@@ -50,10 +51,10 @@ struct Oracle: Sendable {
         self.unsynced = Array(repeating: [], count: nodeCount)
     }
 
-    /// The client's number of a write, which every value begins with.
+    /// The client's number for a write, which is stored at the start of every value.
     static func write(of value: ByteBuffer) -> UInt64 { value.getInteger(at: value.readerIndex) ?? 0 }
 
-    /// The decoded record, which must be canonical.
+    /// Decodes a record, which must be in canonical form.
     static func decoded(_ bytes: ByteBuffer, where place: @autoclosure () -> String) throws(Violation) -> Siblings {
         guard let siblings = try? Siblings(encoded: bytes) else {
             throw Violation("INV 1b", "\(place()): cannot decode the record")
@@ -61,18 +62,18 @@ struct Oracle: Sendable {
         return siblings
     }
 
-    /// A client's write has come to a node, for the first time or again.
+    /// Records that a client's write has reached a node, either for the first time or as a retry.
     mutating func onSent(write: UInt64) {
         if self.sent[write] == nil { self.momentsBefore[write] = self.momentsTold }
         self.sent[write, default: 0] += 1
     }
 
-    /// A node has told a client what was written until now.
+    /// Records that a node has returned a `Moment` to a client.
     mutating func onMomentTold() { self.momentsTold += 1 }
 
     // MARK: - Disks
 
-    /// A disk has written `request` into its batch number `batch`; nothing is durable yet.
+    /// Records that a disk has written `request` in batch number `batch`. The write is not durable yet.
     mutating func onStaged(
         _ request: StorageRequest, _ outcome: StorageOutcome, node: Int, incarnation: UInt64, batch: Int
     ) throws(Violation) {
@@ -92,7 +93,7 @@ struct Oracle: Sendable {
         case (.merge(_, let name, let record, _, _, _), .merged):
             try self.onMerged(record, self.place(name, nil), node: node, batch: batch, heals: false)
         case (.heal(_, let name, let record), .merged(_, _, let change)):
-            // A record that was written anew since is merged with, like any other.
+            // If the record was rewritten after the corruption, this is an ordinary merge.
             let heals = change?.before == .unreadable
             try self.onMerged(record, self.place(name, nil), node: node, batch: batch, heals: heals)
         case (.hint(_, .keep(let target, let name, let record, _)), .merged):
@@ -105,7 +106,7 @@ struct Oracle: Sendable {
         }
     }
 
-    /// Where the history of `name` is.
+    /// The index of the key's history in `keys`.
     func index(of name: ObjectName) -> Int? { self.keyIndices[name] }
 
     private func place(_ name: ObjectName, _ target: NodeID?) -> Place? {
@@ -176,7 +177,7 @@ struct Oracle: Sendable {
         }
     }
 
-    /// INV 11: whoever sends a write once has it once, whatever nodes do among themselves.
+    /// INV 11: a write takes effect at most as often as its client sent it, regardless of retries between nodes.
     private func checkCount(of write: UInt64, _ key: Int) throws(Violation) {
         let history = self.keys[key]
         let effects = history.indices(of: write).map { history.entries[$0] }.filter { !$0.lost }
@@ -190,7 +191,7 @@ struct Oracle: Sendable {
         )
     }
 
-    /// INV 10: a hint is dropped only when each of the `receivers` has on its disk all that the hint says.
+    /// INV 10: a hint is dropped only when each of the `receivers` has all of its writes on disk.
     mutating func checkDrop(
         at node: Int, target: NodeID, name: ObjectName, receivers: [(node: Int, record: Siblings)]
     ) throws(Violation) {
@@ -209,7 +210,8 @@ struct Oracle: Sendable {
         }
     }
 
-    /// INV 10 while members change: a hint is dropped only when some disk of the cluster has all that it says among its objects.
+    /// INV 10 during membership changes: a hint is dropped only when some node has all of its writes in a stored
+    /// replica.
     mutating func checkDropIsKept(
         at node: Int, target: NodeID, name: ObjectName, others: [Siblings]
     ) throws(Violation) {
@@ -228,7 +230,7 @@ struct Oracle: Sendable {
         )
     }
 
-    /// INV 9: what is removed at `node` is on the disk of each of the `receivers`.
+    /// INV 9: a record is removed at `node` only when each of the `receivers` has all of its writes on disk.
     mutating func checkRemoval(
         at node: Int, name: ObjectName, receivers: [(node: Int, record: Siblings)]
     ) throws(Violation) {
@@ -246,8 +248,8 @@ struct Oracle: Sendable {
         }
     }
 
-    /// INV 2: an owner, `node`, removes a tombstone, while each machine `others` has the records given, hints included. From now on
-    /// nobody may show what the tombstone covered, and nobody does.
+    /// INV 2: when the owner `node` collects a tombstone, no record or hint in `others` may contain a write that it
+    /// covers. Those writes must never appear again.
     mutating func onCollected(
         at node: Int, name: ObjectName, others: [(node: Int, records: [Siblings])]
     ) throws(Violation) {
@@ -268,7 +270,7 @@ struct Oracle: Sendable {
         self.keys[key].bury(buried)
     }
 
-    /// A disk has made all it had written durable; `stored` reads it.
+    /// Checks a disk after a sync. `stored` reads a record from that disk.
     mutating func onSynced(node: Int, stored: (RecordPlace) -> ByteBuffer?) throws(Violation) {
         let touched = self.unsynced[node]
         self.unsynced[node].removeAll(keepingCapacity: true)
@@ -286,7 +288,7 @@ struct Oracle: Sendable {
         return place.target.map { RecordPlace(name, hintFor: $0) } ?? RecordPlace(name)
     }
 
-    /// A node stopped; of what its disk had written, the first `kept` batches remain. Returns how many dots are lost.
+    /// Records a crash in which only the first `kept` unsynced batches survived. Returns the number of lost dots.
     mutating func onCrash(
         node: Int, kept: Int, places: [RecordPlace], stored: (RecordPlace) -> ByteBuffer?
     ) throws(Violation) -> Int {
@@ -325,7 +327,7 @@ struct Oracle: Sendable {
 
     // MARK: - Replies
 
-    /// Checks a record on its way to a client or a peer and returns what it says.
+    /// Verifies a record that is being sent to a client or a peer, and returns it as sets of writes.
     mutating func verify(
         _ siblings: Siblings, of name: ObjectName, where place: @autoclosure () -> String
     ) throws(Violation) -> NaiveRecord {
@@ -333,8 +335,8 @@ struct Oracle: Sendable {
         return try self.keys[key].verify(siblings, where: place())
     }
 
-    /// A client is told that a put is stored: `durable` says of each node what is safe on its disk, its hints included. Returns how
-    /// many nodes have it.
+    /// Checks the acknowledgment of a put against `durable`, the durable records and hints of each node. Returns the
+    /// number of nodes that have the write.
     mutating func onPutStored(
         write: UInt64, name: ObjectName, acks: Int, durable: [[Siblings]]
     ) throws(Violation) -> Int {
@@ -355,7 +357,7 @@ struct Oracle: Sendable {
         return copies
     }
 
-    /// INV 15: a write that was acknowledged is dated later than those that were acknowledged before it began.
+    /// INV 15: an acknowledged write has a later timestamp than the writes that were acknowledged before it began.
     func checkOrder(
         of write: UInt64, name: ObjectName, after earlier: [UInt64], among count: Int, isAlone: Bool
     ) throws(Violation) {
@@ -363,7 +365,7 @@ struct Oracle: Sendable {
         try self.keys[key].checkOrder(of: write, after: earlier, among: count, isAlone: isAlone)
     }
 
-    /// A client is told that a delete is stored.
+    /// Checks that an acknowledged delete is durable on at least `acks` nodes.
     mutating func onDeleteStored(removed: BitSet, name: ObjectName, acks: Int, durable: [[Siblings]]) throws(Violation)
     {
         guard let key = self.keyIndices[name] else { return }
@@ -388,13 +390,14 @@ struct Oracle: Sendable {
         }
     }
 
-    /// What the context that a client declares covers, for a delete.
+    /// The writes covered by the context that a client sends with a delete.
     func declared(_ seen: Seen, name: ObjectName) -> BitSet {
         guard let key = self.keyIndices[name], case .given(let context) = seen else { return BitSet() }
         return self.keys[key].covered(by: context)
     }
 
-    /// Whether every write in `acknowledged` is in the causal past of `record`, or replaced by a higher ballot (INV 5).
+    /// Returns the first write in `acknowledged` that `record` has neither seen nor replaced by a higher ballot (INV
+    /// 5).
     func missing(from record: NaiveRecord, of name: ObjectName, acknowledged: [UInt64]) -> UInt64? {
         guard let key = self.keyIndices[name] else { return nil }
         return acknowledged.first { write in
@@ -403,7 +406,7 @@ struct Oracle: Sendable {
         }
     }
 
-    /// A write that every attempt refused must not have taken effect (INV 1b).
+    /// Checks that a write did not take effect if all its attempts were refused (INV 1b).
     func checkRefused(write: UInt64, name: ObjectName) throws(Violation) {
         guard let key = self.keyIndices[name] else { return }
         if let entry = self.keys[key].entries.first(where: { $0.write == write && !$0.lost }) {
@@ -412,8 +415,8 @@ struct Oracle: Sendable {
         }
     }
 
-    /// What node `index` had of `key` in `lost` is gone for good; `others` is all that is safe elsewhere. Returns the acknowledged
-    /// writes that are gone with it, which from now on nobody is owed.
+    /// Records that node `index` has permanently lost the records `lost`. `others` has the durable copies elsewhere.
+    /// Returns the acknowledged writes that had no other copy, which are no longer required to exist.
     mutating func onRecordLost(
         key: Int, at index: Int, lost: [Siblings], others: [Siblings]
     ) throws(Violation) -> [UInt64] {
@@ -426,7 +429,7 @@ struct Oracle: Sendable {
                 && !others.contains { $0.context.covers(entry.dot) }
         }.map(\.element)
         for entry in gone { self.keys[key].goWithDisk(entry.dot) }
-        // A delete that only the lost record knew of is undone by the copies that had not heard of it.
+        // If only the lost record had a delete, the other copies may bring the value back.
         var deleted = BitSet()
         for index in self.keys[key].deletedForGood {
             let dot = self.keys[key].entries[index].dot
@@ -444,20 +447,20 @@ struct Oracle: Sendable {
         return writes
     }
 
-    /// The record of `key` on `node` cannot be read any more, so what was merged into it without a change is not there to compare.
+    /// Records that `key` is corrupted on `node`. Unsynced merges into the record can no longer be verified.
     mutating func onRotted(node: Int, key: Int) {
         self.unsynced[node].removeAll { $0.place == Place(key: key, target: nil) && $0.dot == nil }
     }
 
-    /// Node `index` holds nothing any more.
+    /// Forgets the contents of a node's disk after the disk is lost.
     mutating func onDiskLost(node: Int) {
         self.unsynced[node].removeAll()
         self.twins[node].removeAll()
     }
 
-    // MARK: - The end
+    // MARK: - Final state
 
-    /// What all owners hold in the end must cover every acknowledged write and show nothing that was deleted.
+    /// Checks that the owners' final record covers every acknowledged write and contains no deleted value.
     mutating func checkFinal(_ siblings: Siblings, of name: ObjectName) throws(Violation) {
         guard let key = self.keyIndices[name] else { return }
         let record = try self.keys[key].verify(siblings, where: "final state")

@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import NIOCore
 
-/// What Redis clients were told, against what the disks hold when all is healed.
+/// Checks the replies that Redis clients received against the contents of the disks after all faults have ended.
 extension SimWorld {
     func checkRedis() throws(Violation) {
         try self.checkSerializable()
@@ -51,7 +51,7 @@ extension SimWorld {
         return merged.merged(at: WallTime(milliseconds: 1)).versions.first
     }
 
-    /// Every acknowledged increment is in the sum, and none is there twice.
+    /// Checks that a counter includes every acknowledged increment, and none of them twice.
     func checkCount(of key: String, _ value: ByteBuffer?, _ promise: String) throws(Violation) {
         guard let count = self.redis.counts[key] else { return }
         let sum = Int(value.flatMap(Counter.number) ?? 0)
@@ -65,7 +65,8 @@ extension SimWorld {
         if count.acknowledged > 0 { self.mark(.counted) }
     }
 
-    /// The acknowledged transactions have a serial order: each comes after those whose values it has read, and before those that replaced them.
+    /// Checks that the acknowledged transactions are serializable. Each must follow the transactions whose values it
+    /// read, and precede those that overwrote these values.
     private func checkSerializable() throws(Violation) {
         let all = self.redis.committed
         var later: [Int: [Int]] = [:]
@@ -81,7 +82,7 @@ extension SimWorld {
                 later[one.id, default: []] += (replacers[[register, writer]] ?? []).filter { $0 != one.id }
             }
         }
-        // Takes away, again and again, those that nothing has to come before.
+        // Topological sort: repeatedly remove the transactions that have no remaining predecessor.
         var waiting = Dictionary(uniqueKeysWithValues: all.map { ($0.id, 0) })
         for one in all { for next in later[one.id] ?? [] { waiting[next]? += 1 } }
         var free = all.map(\.id).filter { waiting[$0] == 0 }

@@ -29,7 +29,7 @@ extension TraceHash {
     /// Adds a response as the bytes that a client would receive.
     mutating func record(_ response: ClientResponse) {
         var bytes = ByteBuffer()
-        // The links check that messages can be encoded. A response that cannot be counts as empty here.
+        // Encoding errors are detected on the links. Here, a response that cannot be encoded is hashed as empty.
         try? FrameEncoder.encode(response, tag: 0, into: &bytes)
         self.record(bytes)
     }

@@ -1,9 +1,9 @@
 import GyreBase
 package import NIOCore
 
-/// FNV-1a over the 64-bit words of everything that happened in a run, in order.
+/// An FNV-1a hash over the 64-bit words of everything that happened in a run, in order.
 ///
-/// Two runs with equal hashes took, but for chance, the same steps. Pure value; not shared between threads.
+/// Barring a collision, two runs with equal hashes took the same steps. Pure value; not shared between threads.
 package struct TraceHash: Hashable, Sendable, CustomStringConvertible {
     /// The hash so far.
     package private(set) var value: UInt64 = 0xCBF2_9CE4_8422_2325
@@ -11,10 +11,10 @@ package struct TraceHash: Hashable, Sendable, CustomStringConvertible {
     /// The hash of a run in which nothing happened.
     package init() {}
 
-    /// Takes in one word.
+    /// Adds one word to the hash.
     package mutating func record(_ word: UInt64) { self.value = (self.value ^ word) &* 0x0000_0100_0000_01B3 }
 
-    /// Takes in the readable bytes of `bytes`, as one word.
+    /// Adds the readable bytes of `bytes`, hashed into one word.
     package mutating func record(_ bytes: ByteBuffer) { self.record(StableHash.xxh3(bytes)) }
 
     /// Sixteen hexadecimal digits.

@@ -1,33 +1,33 @@
 import GyreBase
 import GyreStorage
 
-/// Plays a scenario again and again, and ends one node at each of its steps: for every message that it gets and every
-/// answer and sync of its disk in the time of the last `run` line, one run in which the node stops right after it.
+/// Replays a scenario many times, crashing one node after a different step each time. A step is a message that the node
+/// receives, or a reply or sync of its disk, during the scenario's last `run` line.
 ///
-/// The node comes back after half a second. What is demanded then is that nothing acknowledged is lost, that all owners
-/// become equal, and that no hint is left 15 s later: time for the nodes to find each other, and for one retry of a delivery.
+/// The node restarts after half a second. No acknowledged write may be lost, all owners must converge, and no hint may
+/// remain 15 s later. That is enough time for the nodes to reconnect and to retry one delivery.
 package struct CrashSweep: Sendable {
-    /// What went wrong after one of the steps.
+    /// A violation caused by the crash after one step.
     package struct Failure: Hashable, Sendable {
-        /// After which step of the node, counted from 1, it was ended.
+        /// The step after which the node crashed, counted from 1.
         package let step: Int
-        /// The promise that was broken.
         package let violation: Violation
     }
 
-    /// How many steps the node had, and so how many runs there were.
+    /// The number of steps that the node took, which is also the number of runs.
     package let steps: Int
-    /// The runs that broke a promise, in order.
+    /// The runs that violated an invariant, in step order.
     package private(set) var failures: [Failure] = []
 
-    /// How long the node is away.
+    /// How long the node stays down.
     static let away = TimeSpan.milliseconds(500)
-    /// How long its return and what was interrupted may take.
+    /// The time allowed for the node to rejoin and for interrupted work to finish.
     static let settleTimeout = TimeSpan.seconds(15)
 
-    /// Plays `scenario` up to its last `run`, and that one once for every step of the node called `name`; with `losingPower` the
-    /// disk loses what was not synced. Nil when the scenario has no such node, no `run`, or nothing happens to the node in it.
-    /// - Throws: the promise that the scenario breaks without any crash.
+    /// Replays `scenario` up to its last `run` line, and repeats that line once for every step of the node `name`. With
+    /// `losingPower`, the crash also loses unsynced writes. Returns nil if the scenario has no such node or no `run`
+    /// line, or if the node takes no step in it.
+    /// - Throws: A violation that occurs without any crash.
     package init?(_ scenario: Scenario, crashing name: String, losingPower: Bool) throws(Violation) {
         guard let node = scenario.nodes.firstIndex(of: name), let last = Self.lastRun(scenario) else { return nil }
         let whole = try Self.stage(scenario, before: last.line)
@@ -52,7 +52,7 @@ package struct CrashSweep: Sendable {
         return nil
     }
 
-    /// The world as it is before the line at `index`.
+    /// Builds the world in its state just before the line at `index`.
     private static func stage(_ scenario: Scenario, before index: Int) throws(Violation) -> ScenarioStage {
         var stage = ScenarioStage(scenario)
         try stage.world.boot()

@@ -1,4 +1,4 @@
-/// A mistake made on purpose at the border between the node and its world. A value, never global.
+/// A bug that is deliberately injected at the boundary between a node and its world. It is a value, never a global.
 ///
 /// Step `32-known-faults` requires that each one is caught (docs/internals/testing.md).
 ///
@@ -18,63 +18,63 @@
 /// a get is harmless while owners refuse records from the old identity. No schedule covers the versions of another
 /// region.
 package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
-    /// The disk answers when bytes are written, not when they are synced.
+    /// The disk acknowledges a write before syncing it.
     case acknowledgeBeforeSync
     /// The disk forgets the counter lease over a restart, while the node keeps its identity.
     case reissueDot
     /// A merge keeps the record with the later wall time.
     case mergeByTime
-    /// A read shows fewer siblings than its context covers.
+    /// A read returns fewer siblings than its context covers.
     case contextTooWide
     /// A put does not supersede all that its context covers.
     case contextTooNarrow
-    /// Read repair replaces what the replica has got since.
+    /// Read repair overwrites the replica's record instead of merging with it.
     case readRepairWritesLoser
-    /// What is meant for the last owner goes to the one before it, which answers for both.
+    /// A message for the last owner goes to another owner, which responds for both.
     case twoReplicasOnOneNode
-    /// One node takes the wrong owner for the partitions at the end of the ring.
+    /// One node chooses the wrong owner for the partitions at the end of the ring.
     case skipWrapAround
     /// A fully deleted record is removed at once, with its context.
     case removeTombstoneEarly
     /// A merge keeps one sibling of several.
     case forgetSiblingsOnMerge
-    /// A coordinator that sends its record during its own sync takes no new name after a crash.
+    /// A coordinator sends a record before syncing it, and keeps its author ID after a crash.
     case sendBeforeOwnDisk
-    /// A read shows what is written but not synced.
+    /// A read returns data that is written but not synced.
     case readBeforeSync
     /// A hint is acknowledged when it is written, not when it is synced.
     case countHintInMemory
-    /// A full hint store answers as if it had kept the hint.
+    /// A full hint store acknowledges a hint without storing it.
     case dropHintAtCap
     /// Hints are removed when they are sent, not when they are acknowledged.
     case dropHintBeforeAck
-    /// Nodes hear nothing of each other's clocks, and date what they write by their own.
+    /// Nodes do not exchange clock readings, and timestamp writes with their local clocks.
     case dateByOwnClock
     /// Adding to a counter stores the new sum like any other value.
     case countByValue
-    /// An increment supersedes what was read from all owners, and is added to what its coordinator holds.
+    /// An increment supersedes the values read from all owners, but is added only to the coordinator's value.
     case countOnOwnRecord
-    /// Changing a set stores it like any other value, in place of all that is there.
+    /// A change to a set is stored as a plain value that replaces all siblings.
     case gatherByValue
     /// The commands of a transaction run without locks, though keys are watched.
     case watchWithoutLocks
-    /// The head of a long list is committed while a segment that it names is still on its way.
+    /// The head of a long list is committed while a segment that it refers to is still in flight.
     case headBeforeSegment
-    /// Other owners tell what they had when the last grant of a lock was asked for, and not when it was given.
+    /// Owners report their records as of the last lock request, instead of as of the grant.
     case digestBeforeGrant
     /// The keys of a transaction are written one by one.
     case commitKeyByKey
-    /// A read of several keys stands although a transaction has written them meanwhile.
+    /// A multi-key read is accepted although a transaction has changed the keys in the meantime.
     case readWithoutProbe
-    /// A holder says yes although it has not prepared.
+    /// A holder votes yes without having prepared.
     case voteWithoutEntry
     /// A holder votes without comparing its records with those that the coordinator has read.
     case voteWithoutComparison
-    /// A holder forgets at a start what it has prepared.
+    /// A holder forgets its prepared entries when it restarts.
     case forgetEntry
-    /// A decider forgets at a start what it has promised and accepted.
+    /// A decider forgets what it has promised and accepted when it restarts.
     case forgetDecision
-    /// A coordinator commits although no other decider has accepted that.
+    /// A coordinator commits although no other decider has accepted the decision.
     case commitWithoutDecision
     /// A recovery overlooks what other deciders have accepted or learned.
     case recoverToAbort
@@ -82,41 +82,41 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case forgetBeforeDone
     /// The removal of a prepared entry survives a power cut, and the unsynced merge before it does not.
     case removalOvertakesMerge
-    /// A write that was handed to an owner is handed to it again over their next connection.
+    /// A write that was forwarded to an owner is forwarded again over the next connection.
     case forwardAgain
-    /// A clear takes what was written after it had begun.
+    /// A clear deletes writes that were made after it began.
     case clearTooLate
-    /// Tombstones are collected although a member keeps hints.
+    /// Tombstones are collected although a member still has hints.
     case collectBesideHints
-    /// Tombstones are collected while a member still has operations under way that began before they were listed.
+    /// Tombstones are collected while a member has operations in flight that began before the tombstones were listed.
     case collectUnderWay
     /// A member does not wait for the markers of the others.
     case collectWithoutMarkers
-    /// A marker overtakes what was sent before it, as over a second connection.
+    /// A marker overtakes earlier messages, as it could over a second connection.
     case markersOvertake
     /// One owner is not asked which tombstones it has.
     case collectUnasked
-    /// What is removed was not listed before the markers.
+    /// Tombstones are removed that were not listed before the markers.
     case collectUnlisted
     /// A tombstone is removed although the key was written again.
     case collectRewritten
-    /// A node goes on to allow what it once saw a user to be allowed.
+    /// A node keeps granting a permission that it has once seen the user have.
     case rememberRights
-    /// Of two changes of a user the later one is kept, whatever the other has taken away.
+    /// Of two changes to a user, the later one wins even if the other revoked a permission.
     case forgetTakings
-    /// When N changes, an owner that stays takes its partitions for whole without a comparison.
+    /// When N changes, a remaining owner assumes that its partitions are complete without comparing them.
     case stayUncompared
-    /// While N rises, a write needs no more disks in the next ring than in the one before.
+    /// While N rises, writes use the old W in the new ring too.
     case keepOldWrites
-    /// The region that leads a round drops its tombstones, whatever the others have.
+    /// The region that leads a round drops its tombstones, regardless of the state of the other regions.
     case collectInOneRegion
-    /// What is said about tombstones does not wait for the records on a link.
+    /// Tombstone messages overtake the records on a link between regions.
     case linkWithoutMarker
-    /// The place in the change log moves when a record is sent, not when W disks have it.
+    /// The position in the change log advances when a record is sent, instead of when W disks have it.
     case passBeforeMerged
-    /// It moves past a record that is not found, and nobody compares in its stead.
+    /// The position in the change log advances past a missing record, and no comparison makes up for it.
     case passMissingRecord
-    /// A node that is not upgraded yet tells the others that it reads the newest format.
+    /// A node that is not upgraded yet announces that it supports the newest format.
     case overstateFormat
     /// A node whose seeds do not answer founds a cluster without them.
     case foundAfterTimeout
@@ -128,27 +128,27 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case storeIDWithFirstMark
     /// Clients are served as soon as the founders are agreed, before they have the ID.
     case serveBeforeCommit
-    /// A founder does not take the ID of its own proposal from a peer that has synced it.
+    /// A founder does not adopt the ID of its own proposal from a peer that has synced it.
     case ignoreIDOfOwnProposal
-    /// A member without an ID does not take that of an owner in its ring.
+    /// A member without an ID does not adopt the ID of an owner in its ring.
     case ignoreIDOfOwner
-    /// A member without an ID takes that of a node that is only proposed as an owner.
+    /// A member without an ID adopts the ID of a node that is only proposed as an owner.
     case takeIDOfProposedOwner
     /// A new node takes the ID of any node that dials it.
     case takeIDOfAnyDialler
     /// A node that has a ring and no ID takes the ID of a seed.
     case takeIDOfSeedDespiteRing
-    /// A node with an ID sends to a program that is older than IDs.
+    /// A node with an ID sends messages to a version that predates cluster IDs.
     case acceptOlderListener
     /// A node that loses its store also loses its cluster ID.
     case loseIDWithStore
-    /// A wiped node without seeds does not return to the cluster that misses it.
+    /// A wiped node without seeds does not rejoin its former cluster.
     case keepIDOfUnusedNode
     /// A wiped node without seeds returns to its cluster although it has taken writes since.
     case giveUpIDDespiteData
     /// An unused node without seeds joins any cluster that dials it.
     case rejoinUnderAnyName
-    /// Each node draws a cluster ID when it is upgraded.
+    /// Each node generates a random cluster ID when it is upgraded.
     case drawIDAtUpgrade
     /// Each node derives a cluster ID from its ring when it is upgraded.
     case deriveIDFromRing
@@ -170,7 +170,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case readUnconfirmed
     /// A locked command uses a record that only one owner has, without confirming it.
     case skipConfirmation
-    /// The same, but only if the owners differ in unmarked versions.
+    /// Like `skipConfirmation`, but only if the owners differ in unmarked versions.
     case supersedeUnconfirmed
     /// A plain `SET` supersedes an unmarked version.
     case setOverUnmarked
@@ -192,7 +192,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case setWithoutOwnLock
     /// An owner that lists a tombstone for removal does not raise its floor.
     case forgetTombstoneBallot
-    /// The acknowledgment of a disk that is being filled counts.
+    /// An acknowledgment from a disk that is being refilled counts toward the quorum.
     case countWhileFilling
     /// A new disk is filled without waiting for the locks, gets and writes in progress.
     case fillAtOnce
@@ -209,15 +209,15 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     /// A backup leaves out hints.
     case backupWithoutHints
 
-    /// Whether it is about backups, and so requires the backup workload.
+    /// Whether the bug concerns backups, and so requires the backup workload.
     package var isOfBackups: Bool {
         [.resumeBeforeRelease, .backupWithoutPrepared, .backupWithoutHints].contains(self)
     }
 
-    /// Whether only the strict workload or a schedule can find it.
+    /// Whether only the strict workload or a schedule can detect the bug.
     package var needsStrictWorkload: Bool { self.isOfBallots || self == .overlapPipeline }
 
-    /// Whether it is about strict keys, and so requires the strict workload or a schedule.
+    /// Whether the bug concerns strict keys, and so requires the strict workload or a schedule.
     package var isOfBallots: Bool {
         switch self {
         case .keepLowerBallots, .ignorePromise, .withdrawAfterProposal, .countSuperseded,
@@ -231,18 +231,18 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// Whether it takes several regions.
+    /// Whether the bug requires several regions.
     package var isOfRegions: Bool {
         [.collectInOneRegion, .linkWithoutMarker, .passBeforeMerged, .passMissingRecord].contains(self)
     }
 
-    /// Whether it is about changes of N, which runs with the other mistakes do without.
+    /// Whether the bug concerns changes of N. Runs with other bugs never change N.
     package var isOfReplicas: Bool { self == .stayUncompared || self == .keepOldWrites }
 
-    /// Whether it is about users, which runs with the other mistakes do without.
+    /// Whether the bug concerns users. Runs with other bugs have no users.
     package var isOfAccess: Bool { self == .rememberRights || self == .forgetTakings }
 
-    /// Whether it is about collecting tombstones, which runs with the other mistakes do without.
+    /// Whether the bug concerns tombstone collection. Runs with other bugs do not collect tombstones.
     package var isOfCollection: Bool {
         switch self {
         case .collectBesideHints, .collectUnderWay, .collectWithoutMarkers, .markersOvertake, .collectUnasked,

@@ -6,7 +6,7 @@ enum Sickness: Hashable, Sendable {
     case slowDisk(sync: TimeSpan)
     /// No sync completes, so all later writes wait too.
     case hungDisk(blocksReads: Bool)
-    /// Every message to or from the machine takes this much longer.
+    /// Every message to or from the machine is delayed by this much.
     case slowLink(delay: TimeSpan)
     /// The process stops for `length` at the beginning of every `period`.
     case pauses(length: TimeSpan, period: TimeSpan)
@@ -34,7 +34,7 @@ enum Sickness: Hashable, Sendable {
         }
     }
 
-    /// How long it lasts in a random run. Some last long enough for the node to report a fault.
+    /// The range of durations in a random run. Some are long enough for the node to report a fault.
     var millisecondsRange: ClosedRange<Int64> { self == .absence ? 10_000...600_000 : 500...25_000 }
 }
 

@@ -25,7 +25,8 @@ extension SimDisk {
         }
     }
 
-    /// What the disk answers instead of refusing a proposal, or of listing tombstones with their ballots.
+    /// Falsifies the disk's reply: a refused proposal is accepted or misreported, or tombstones are listed without
+    /// ballots.
     func withBallotBug(_ bug: PlantedBug?, _ outcome: StorageOutcome, of request: StorageRequest) -> StorageOutcome {
         if bug == .forgetTombstoneBallot, case .endings = request, case .listed(var page) = outcome {
             page.entries = page.entries.map(\.withoutBallots)

@@ -5,7 +5,7 @@ import GyreNode
 import GyreStorage
 import NIOCore
 
-/// What the injected bugs in the ballots remember.
+/// The state of the injected ballot bugs.
 struct BallotBugState {
     struct Exchange: Hashable {
         let server: Int
@@ -15,13 +15,13 @@ struct BallotBugState {
 
     /// The nodes at which the last holder has withdrawn its promise.
     var nodesWithoutPromises: Set<Int> = []
-    /// By the question as its server sees it: the node that has really asked.
+    /// Maps each disguised exchange request, as its recipient sees it, to the node that really sent it.
     var disguisedExchanges: [Exchange: Int] = [:]
 }
 
 /// Injected bugs in the messages of strict keys. Those in disk requests are in `SimDisk+BallotBugs.swift`.
 extension SimWorld {
-    /// What is sent in place of a message; nil if a forged answer comes back instead.
+    /// Returns the message to send in place of `message`, or nil if a forged reply is returned instead.
     func withBallotBug(_ message: PeerMessage, from: Int, to: Int) -> PeerMessage? {
         guard let bug = self.options.plantedBug, bug.isOfBallots, let cluster = self.nodes[from].clusterID else {
             return message
@@ -114,7 +114,7 @@ extension SimWorld {
         return true
     }
 
-    /// What the disk of a node is asked in place of `request`.
+    /// Returns the request that the node's disk receives in place of `request`.
     func withBallotBug(_ request: StorageRequest, at index: Int) -> StorageRequest {
         let ignoresPromises =
             self.options.plantedBug == .ignorePromise || self.ballotBugs.nodesWithoutPromises.contains(index)

@@ -3,9 +3,9 @@ import GyreMessages
 import GyreNode
 import GyreStorage
 
-/// Mistakes made on purpose when tombstones are collected; those of the disk are in `SimDisk`.
+/// Injected bugs in tombstone collection. Those of the disk are in `SimDisk`.
 extension SimWorld {
-    /// Says in the name of others what they have not said yet, once a node has heard that it shall end what is under way.
+    /// Forges premature replies from other nodes when a node is told to finish its operations in flight.
     func forgeAnswers(to message: PeerMessage, from leader: Int, at index: Int) throws(Violation) {
         guard let bug = self.options.plantedBug, case .tombstones(.finishFor(let round, _)) = message else { return }
         let others = self.members.map(\.index).filter { $0 != index }
@@ -25,7 +25,7 @@ extension SimWorld {
         try self.feed(to, .peer(self.nodes[from].id, .tombstones(message)))
     }
 
-    /// What the disk of a node is asked to remove instead of the tombstones that were listed and have not changed.
+    /// Changes a removal request so that it also removes rewritten keys or unlisted tombstones.
     func misread(_ request: StorageRequest, at index: Int) -> StorageRequest {
         guard case .remove(let tag, let objects) = request, let bug = self.options.plantedBug,
             objects.allSatisfy({ self.owners(of: $0.name, at: index).contains(index) })
@@ -40,7 +40,8 @@ extension SimWorld {
         return .remove(tag, records.compactMap { name, stored in storedDigest(name, stored).map { (name, $0) } })
     }
 
-    /// The list of another owner in the place of a node's own, or users without what was taken away from them.
+    /// Falsifies a message: it replaces a node's tombstone list with another owner's, or strips revocations from user
+    /// records.
     func misquoted(_ message: PeerMessage) -> PeerMessage {
         if self.options.plantedBug == .forgetTakings, case .access(let users) = message {
             return .access(self.withoutTakings(users))

@@ -3,7 +3,7 @@ import GyreMembership
 import GyreNode
 import GyreStorage
 
-/// Faults: what breaks, for how long, and how it heals.
+/// Injects faults, and ends them.
 extension SimWorld {
     /// Whether faults may strike at present.
     var injectsFaults: Bool { self.isServing && !self.isCalm }
@@ -18,7 +18,7 @@ extension SimWorld {
         return TimeSpan(nanoseconds: self.faultRandom.within(mean / 4...mean * 7 / 4))
     }
 
-    /// A fault strikes, and the next of its family is scheduled.
+    /// Injects a fault, and schedules the next one of its family.
     func onFault(_ fault: FaultClass) throws(Violation) {
         guard self.injectsFaults, self.plan.faults.contains(fault) else { return }
         try self.strike(fault)
@@ -50,7 +50,7 @@ extension SimWorld {
         }
     }
 
-    /// Rots a record, or takes the whole disk of one node: of one node only in a run, and once.
+    /// Corrupts a record or destroys a whole disk. A run damages only one node, and destroys its disk at most once.
     private func damageDisk() throws(Violation) {
         guard self.nodes.count > 1, !self.plan.hasSingleCopies, !self.hasLostDisk else { return }
         let index = self.victim ?? Int(self.faultRandom.below(UInt64(self.nodes.count)))
@@ -60,7 +60,7 @@ extension SimWorld {
         self.queue.schedule(.start(node: index), after: .milliseconds(self.faultRandom.within(1...5_000)))
     }
 
-    /// The disk of a node is gone for good; the node is down until it is started, and then has a new identity.
+    /// Destroys a node's disk. The node stays down until it is started, and then has a new identity.
     func loseDisk(of index: Int) throws(Violation) {
         self.victim = index
         self.hasLostDisk = true
@@ -79,14 +79,15 @@ extension SimWorld {
         self.mark(.diskLost)
     }
 
-    /// Keeps a copy of what is safe on the disk of a node, running or not.
+    /// Saves a copy of the durable contents of a node's disk. The node may be running.
     func copyDisk(of index: Int) {
         var copy = self.nodes[index].disk
         _ = copy.stop(losingPower: true)
         self.nodes[index].copy = copy
     }
 
-    /// A node that was stopped comes back with a copy in the place of its disk. As the server does, it asks the others first.
+    /// Restores the saved copy of a disk before its node starts. Like the server, this first checks with the other
+    /// nodes, and discards an outdated copy.
     func checkCopy(of machine: SimNode) throws(Violation) {
         guard machine.isPutBack, let copy = machine.copy else { return }
         machine.isPutBack = false
@@ -121,7 +122,7 @@ extension SimWorld {
         self.mark(.recordRotted)
     }
 
-    /// One bit of what a node has of a key turns over, and no other node may lose anything in this run.
+    /// Flips one bit in a node's record of a key. No other node may lose data in this run.
     func rot(_ key: Int, at index: Int, bit: UInt64) throws(Violation) {
         self.victim = index
         try self.loseRecord(of: key, at: index, withHints: false)
@@ -154,7 +155,7 @@ extension SimWorld {
         }
     }
 
-    /// Both ends notice, each in its own time, that their connection is gone.
+    /// Breaks a connection. Each end notices after `span` plus its own random delay.
     func breakConnection(_ a: Int, _ b: Int, after span: TimeSpan) {
         for (node, other) in [(a, b), (b, a)] {
             let number = self.connections.number(at: node, to: other)
@@ -177,7 +178,7 @@ extension SimWorld {
         }
         for victim in order.prefix(count) {
             try self.stop(victim, losingPower: losingPower)
-            // A fifth of all restarts come at once, so that a node is hit again while it starts.
+            // A fifth of all restarts are immediate, so that a node can crash again while it is starting.
             let most: Int64 = self.faultRandom.chance(1, in: 5) ? 50 : self.plan.absenceMost
             self.queue.schedule(.start(node: victim), after: .milliseconds(self.faultRandom.within(1...most)))
         }

@@ -15,7 +15,7 @@ extension SimWorld {
         self.mark(.paused)
     }
 
-    /// Lets a paused node handle what has arrived meanwhile. It may notice the time before or after its messages.
+    /// Resumes a paused node and delivers its deferred events. The tick may be handled before or after the messages.
     func resume(_ index: Int) throws(Violation) {
         guard var events = self.nodes[index].deferredEvents.take() else { return }
         self.trace?.note("node \(index) resumes")
@@ -103,7 +103,7 @@ extension SimWorld {
         }
     }
 
-    /// Much shorter than the timeout of a request, about as long, or longer.
+    /// Draws a stall that is much shorter than the request timeout, about as long, or longer.
     private func drawStall() -> TimeSpan {
         let timeout = self.plan.strict?.requestTimeout.wholeMilliseconds ?? Self.requestTimeout.wholeMilliseconds
         let longest = [30, timeout, 3 * timeout][Int(self.faultRandom.below(3))]
@@ -134,7 +134,8 @@ extension SimWorld {
         return self.nodes[index].deferredEvents != nil
     }
 
-    /// A request takes milliseconds, which faults at random times seldom meet. Some requests therefore bring their own.
+    /// Sometimes schedules a fault during a request. A request takes only milliseconds, so faults at random times would
+    /// seldom hit one.
     func strikeDuringRequest(at index: Int) {
         // A restarted node grants no locks for seconds, so crashes must be rare.
         let families: [FaultClass] = [.network, .network, .network, .network, .pause, .disk, .clock, .crash, .power]

@@ -6,29 +6,29 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Mistakes made on purpose between a node and its world; those of the disk are in `SimDisk`.
+/// Injected bugs between a node and its world. Those of the disk are in `SimDisk`.
 extension SimWorld {
-    /// A message that was sent to one node and goes to another, which answers in its name.
+    /// A message that is delivered to a substitute node, which replies in the name of the intended one.
     struct Redirection {
-        /// Who gets it.
+        /// The node that receives the message.
         let substitute: Int
-        /// Who should have got it.
+        /// The intended recipient.
         let original: NodeID
         /// Whether the substitute also gets, and answers, the same message for itself.
         let answersForBoth: Bool
-        /// Answers so far.
+        /// The number of replies so far.
         var answers = 0
     }
 
-    /// One message awaiting an answer: who asked, and under which tag.
+    /// Identifies a message that awaits a reply.
     struct RedirectionKey: Hashable {
         /// The asking node.
         let node: Int
-        /// Its tag.
+        /// The tag of the request.
         let tag: UInt64
     }
 
-    /// Where a message really goes.
+    /// Returns the node to which a message is actually delivered.
     func misdirected(_ message: PeerMessage, from index: Int, to intended: Int) -> Int {
         guard let bug = self.options.plantedBug, bug == .twoReplicasOnOneNode || bug == .skipWrapAround else {
             return intended
@@ -57,7 +57,7 @@ extension SimWorld {
         return substitute
     }
 
-    /// In whose name a message arrives.
+    /// Returns the sender that the recipient of a message sees.
     func apparentSender(of message: PeerMessage, from: Int, to: Int) -> NodeID {
         let tag: UInt64
         switch message {
@@ -74,7 +74,8 @@ extension SimWorld {
         return isForOriginal ? redirection.original : self.nodes[from].id
     }
 
-    /// Hides one of several siblings and leaves their common context.
+    /// Falsifies a response: it hides one sibling while keeping the full context, or makes a `Moment` cover future
+    /// writes.
     func tampered(_ response: ClientResponse, to operation: ClientOperation) -> ClientResponse {
         if self.options.plantedBug == .clearTooLate, case .moment(let moment) = response {
             let late = moment.unissued.entries.map { Dot(node: $0.node, counter: .max) }
@@ -87,7 +88,7 @@ extension SimWorld {
         return .found(record: fewer.encoded)
     }
 
-    /// Hands the last writes that two nodes handed to each other on again, over the connection that they have now.
+    /// Resends the last write that each of two nodes forwarded to the other, over their current connection.
     func forwardAgain(_ a: Int, _ b: Int) {
         for (from, to) in [(a, b), (b, a)] {
             guard let bytes = self.handedOn.removeValue(forKey: [from, to]) else { continue }

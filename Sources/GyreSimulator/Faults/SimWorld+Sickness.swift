@@ -73,7 +73,7 @@ extension SimWorld {
         self.queue.schedule(.pauseAgain(node: index, episode: machine.sicknessEpisode), after: period)
     }
 
-    /// Keeps an event until the cure if it is work of a hung disk.
+    /// Defers an event until the cure if it is an operation of a hung disk.
     func hangs(_ event: WorldEvent) -> Bool {
         let machine: SimNode
         switch event {

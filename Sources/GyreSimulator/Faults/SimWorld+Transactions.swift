@@ -2,9 +2,10 @@ import GyreBase
 import GyreMessages
 import GyreNode
 
-/// Faults in the middle of transactions, and mistakes made on purpose between their nodes.
+/// Faults during transactions, and injected bugs in their messages.
 extension SimWorld {
-    /// A commit takes milliseconds, which faults at random times seldom meet. So some transfers bring their own.
+    /// Sometimes schedules a fault during a transfer. A commit takes only milliseconds, so faults at random times would
+    /// seldom hit one.
     func strikeSoon(at host: SimRedisHost) {
         let faults = self.plan.faults.filter { [.crash, .power, .network].contains($0) }
         guard !faults.isEmpty, self.redis.random.chance(1, in: self.options.plantedBug == nil ? 40 : 8) else { return }
@@ -16,7 +17,7 @@ extension SimWorld {
         }
     }
 
-    /// What is sent in the place of a message; nil where a forged answer comes back instead.
+    /// Returns the message to send in place of `message`, or nil if a forged reply is returned instead.
     func forged(_ message: PeerMessage, from: Int, to: Int) -> PeerMessage? {
         guard let bug = self.options.plantedBug, case .transaction(let id, let said) = message else { return message }
         func answer(_ answer: TransactionMessage) {

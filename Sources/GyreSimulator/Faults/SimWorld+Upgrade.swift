@@ -35,7 +35,7 @@ extension SimWorld {
         self.queue.schedule(.start(node: machine.index), after: downtime)
     }
 
-    /// Starts the newest program instead of an old one that a running node would refuse, as an operator does after the error.
+    /// Upgrades a machine whose old format a running node would refuse, as an operator would after seeing the error.
     func upgradeIfRefused(_ machine: SimNode) {
         guard self.plan.faults.contains(.upgrade),
             self.nodes.contains(where: { $0.incarnation != nil && $0.diskFormat > machine.format })

@@ -15,7 +15,7 @@ final class IdentityMachine {
         var outbound: [DialledLink] = []
         /// The connections that it has accepted.
         var inbound: [DialledLink] = []
-        /// Those of them that it had accepted when it took its cluster ID.
+        /// The inbound connections that were already open when the process adopted its cluster ID.
         var inboundBeforeID: [DialledLink] = []
         /// The nodes of other clusters that it has dialled in this second. It does not dial them back.
         var foreignNodes: [NodeID] = []
@@ -35,10 +35,10 @@ final class IdentityMachine {
     }
 
     let index: Int
-    /// How it is set up at present.
+    /// The current configuration.
     var setup: IdentityPlan.Machine
     var id: NodeID
-    /// The identity whose place it has taken.
+    /// The earlier identity that this machine replaces.
     var replaces: NodeID?
     var disk: SimDisk
     /// The format and the cluster ID that are synced beside the store.

@@ -2,7 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreNode
 
-/// One of the two clusters of a run, as its operator means it. The nodes never see this value.
+/// One of the two clusters of a run, as its operator intends it. The nodes never see this value.
 enum IntendedCluster: String, CaseIterable {
     case shop
     case staging
@@ -22,7 +22,7 @@ struct IdentityPlan {
         var isHeld = false
         /// Whether its cluster is founded before faults and actions begin.
         var isEstablished = false
-        /// How long a sync of its disk usually takes at most.
+        /// The usual upper bound on the duration of a disk sync.
         var syncMost = TimeSpan.milliseconds(4)
     }
 
@@ -68,9 +68,10 @@ struct IdentityPlan {
     let crashesAfterID: Bool
     /// Whether the first node of each cluster keeps its address. If not, all addresses are restored when the faults end.
     let keepsFirstAddresses: Bool
-    /// How long clients leave a machine with a new data directory alone.
+    /// How long clients wait before they use a machine with a new data directory.
     let clientDelay: TimeSpan
-    /// How long other owners leave a proposal to the first. A short time causes competing proposals.
+    /// How long the other owners wait for the first owner to propose a ring change. A short time causes competing
+    /// proposals.
     let ringChangeTimeout: TimeSpan
     /// Whether every node must end in a complete cluster.
     private(set) var mustSettle = true
@@ -78,7 +79,8 @@ struct IdentityPlan {
     private(set) var keepsWrites = true
     private var random: SeededRandom
 
-    /// Draws a plan. A planted bug only selects the scenario, so it meets no run that a correct node is spared.
+    /// Draws a plan. An injected bug affects only the choice of scenario, so correct nodes are tested with the same
+    /// plans.
     init(options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed).split("plan")
         self.scenario = options.plantedBug?.identityScenario ?? IdentityScenario(seed: options.seed)
@@ -95,7 +97,7 @@ struct IdentityPlan {
         self.drawScenario()
     }
 
-    /// One line for people.
+    /// A one-line summary for display.
     var summary: String {
         let faults = self.faults.isEmpty ? "none" : self.faults.map(\.rawValue).joined(separator: ",")
         return "scenario=\(self.scenario.rawValue) nodes=\(self.machines.count) n=\(self.replicas) faults=\(faults)"
@@ -166,7 +168,7 @@ struct IdentityPlan {
         guard self.scenario == .newNodeAtReusedAddress else {
             let first = self.addNewNode(.staging, seeds: [], within: 1...4_000)
             self.machines[first].address = Self.address(evicted)
-            // Until the first node listens there, the address leads nowhere.
+            // Nothing responds at this address until the first node starts there.
             self.addNewNode(.staging, seeds: [Self.address(evicted)], within: 1...8_000)
             return
         }

@@ -6,7 +6,7 @@ enum IdentityScenario: String, CaseIterable {
     case founding
     /// Four new nodes with two seeds start in a partition that has one seed on each side.
     case partitionedFounding
-    /// The first new node has no seeds, and each other one has the node before it.
+    /// The first new node has no seeds, and each later node has the previous one as its seed.
     case chainedSeeds
     /// N is 1, and only the first of three seeds exists.
     case firstSeedOnly
@@ -43,7 +43,7 @@ enum IdentityScenario: String, CaseIterable {
 }
 
 extension PlantedBug {
-    /// The scenario that exposes a mistake about cluster identity; nil for all other mistakes.
+    /// The scenario that exposes a cluster identity bug. Nil for all other bugs.
     var identityScenario: IdentityScenario? {
         switch self {
         case .foundAfterTimeout: .mistypedSeed
@@ -63,6 +63,6 @@ extension PlantedBug {
         }
     }
 
-    /// Whether it is about cluster identity, and so needs the family `addresses`.
+    /// Whether the bug concerns cluster identity, and so needs the family `addresses`.
     package var isOfIdentity: Bool { self.identityScenario != nil }
 }

@@ -34,7 +34,8 @@ extension IdentityWorld {
         )
     }
 
-    /// INV 32 and 33: a node stores only writes of its own cluster, and has an ID by then unless the cluster is older than IDs.
+    /// INV 32 and 33: a node stores only writes of its own cluster. It must have a cluster ID by then, unless the
+    /// cluster predates IDs.
     func checkStored(_ request: StorageRequest, at machine: IdentityMachine) throws(Violation) {
         let name: ObjectName
         switch request {
@@ -55,7 +56,8 @@ extension IdentityWorld {
         try self.checkSeparation(of: machine)
     }
 
-    /// INV 32 and 33: a node takes neither the ID of the other cluster nor a second ID of its own, and keeps the ID of its data.
+    /// INV 32 and 33: a node adopts neither the other cluster's ID nor a second ID for its own cluster. It also keeps
+    /// its ID while it has data.
     func checkChangeOfID(to id: ClusterID?, at machine: IdentityMachine) throws(Violation) {
         if let old = machine.clusterID, old != id {
             guard !machine.hasData else {
@@ -84,7 +86,8 @@ extension IdentityWorld {
 
     // MARK: - At the end
 
-    /// INV 33: a node whose only seed never answers has founded nothing, and names that seed.
+    /// INV 33: a node whose only seed never responds does not found a cluster, and reports that it is waiting for that
+    /// seed.
     func checkWaitsForSeeds(_ machine: IdentityMachine) throws(Violation) {
         guard let process = machine.process else { return }
         guard !process.node.isFormed, process.node.awaitedSeeds == machine.setup.seeds else {
@@ -132,9 +135,10 @@ extension IdentityWorld {
             && process.node.ringOwners.map(\.node).sorted() == members.filter { !$0.setup.isHeld }.map(\.id).sorted()
     }
 
-    /// Whether a member of the machine's cluster now belongs to another cluster, as the design allows, and has to be removed.
+    /// Whether a member of the machine's cluster has ended up in another cluster, so that an operator must remove it.
     ///
-    /// That is a new node with seeds in both clusters, or a wiped node without seeds that took a write before it was found.
+    /// The design allows this for a new node with seeds in both clusters, and for a wiped node without seeds that
+    /// accepted a write before its cluster found it.
     private func needsOperator(_ machine: IdentityMachine) -> Bool {
         guard machine.setup.cluster == .shop, machine.process != nil else { return false }
         let shop = self.machines.filter { $0.setup.cluster == .shop }

@@ -53,7 +53,7 @@ extension IdentityWorld {
 
     /// INV 1: every acknowledged write can be read in the cluster that acknowledged it.
     ///
-    /// Reads are repeated, because hints may still be on their way, and a cluster may have lost a member for good.
+    /// Reads are retried, because hints may still be in flight, and a cluster may have permanently lost a member.
     func readAcknowledgedWrites() throws(Violation) {
         var unread = self.writes.indices.filter { self.writes[$0].isAcknowledged }
         for round in 0..<Self.readRoundsMax where !unread.isEmpty {

@@ -2,7 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreNode
 
-/// The actions of a scenario, the faults that recur, and their end.
+/// Performs the actions of a scenario, injects the recurring faults, and ends them.
 extension IdentityWorld {
     private static let downtime: ClosedRange<Int64> = 1...3_000
 
@@ -116,13 +116,14 @@ extension IdentityWorld {
         }
     }
 
-    /// Stops a machine, and starts it again after a drawn time.
+    /// Stops a machine, and starts it again after a random delay.
     func restart(_ machine: IdentityMachine, losingPower: Bool) {
         self.stop(machine, losingPower: losingPower)
         self.start(machine, within: self.faultRandom.chance(1, in: 5) ? 1...50 : Self.downtime)
     }
 
-    /// An old node comes back with the new program in half of the cases, so that upgrades fall into every step of a ring change.
+    /// Crashes a machine. Half of the old nodes restart with the new version, so that upgrades occur at every step of a
+    /// ring change.
     private func crash(_ machine: IdentityMachine, losingPower: Bool) {
         self.restart(machine, losingPower: losingPower)
         if machine.setup.format < .newest, self.faultRandom.chance(1, in: 2) { self.upgrade(machine) }

@@ -56,7 +56,8 @@ extension IdentityWorld {
         self.queue.schedule(.link(link, .hello), after: self.links.drawLatency() * 3)
     }
 
-    /// Once a second, forgets the foreign nodes, and dials peers that have connected from another address than their link has.
+    /// Runs once a second. Forgets the foreign nodes, and dials any peer that has connected from an address other than
+    /// that of its link.
     func continueDials(of machine: IdentityMachine, _ process: IdentityMachine.Process) {
         process.foreignNodes = []
         for origin in process.inbound.map(\.origin) {
@@ -108,7 +109,7 @@ extension IdentityWorld {
             process.foreignNodes.append(welcome.node)
             return self.closeAtDialler(link)
         }
-        // Of two links to one node the newer stays, and the node is not told of the older one's end.
+        // If there are two links to one node, keep the newer one. The node is not told that the older one closed.
         if let older = process.link(to: welcome.node) { self.closeAtDialler(older) }
         link.peer = welcome.node
         for (node, message) in link.buffered where node == welcome.node { try self.send(message, on: link) }

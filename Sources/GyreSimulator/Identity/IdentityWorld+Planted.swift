@@ -5,9 +5,9 @@ import GyreNode
 import GyreRing
 import GyreStorage
 
-/// Mistakes about cluster identity, made on purpose between a node and its world. The node itself has no switch for any of them.
+/// Injected cluster identity bugs, applied between a node and its world. The node itself has no switches for them.
 extension IdentityWorld {
-    /// Weakens the seed rule: restarts a node that has no ring yet, without seeds that have not answered.
+    /// Weakens the seed rule: restarts a node that has no ring yet, with its unresponsive seeds removed.
     func dropSilentSeeds(of machine: IdentityMachine, _ process: IdentityMachine.Process) {
         guard let bug = self.options.plantedBug, self.isFaulty, !process.node.isFormed else { return }
         let others = machine.setup.seeds.filter { $0 != machine.setup.address }
@@ -44,13 +44,13 @@ extension IdentityWorld {
                 clusterID: ring.nextClusterID)
             try self.feed(machine, .welcomed(IdentityPlan.spareAddress, welcome))
         } else if bug == .serveBeforeCommit, self.isFaulty, ring.marks.count == founders.count {
-            // The node serves clients once it believes in a committed ring, which here comes before the ID.
+            // The node serves clients once it has a committed ring, so send it that ring before it has the ID.
             let early = RingState(version: 1, base: founders, next: nil)
             try self.feed(machine, .peer(other, .ring(.state(early, wantsRest: false))))
         }
     }
 
-    /// Gives a node an ID of its own when it is upgraded.
+    /// Gives a node a locally generated cluster ID when it is upgraded.
     func inventID(at machine: IdentityMachine) {
         var id: ClusterID?
         if self.options.plantedBug == .drawIDAtUpgrade {
@@ -63,7 +63,8 @@ extension IdentityWorld {
         if let id { machine.clusterID = id }
     }
 
-    /// The input that tells a node of a welcome; nil if it is withheld. Without a planted bug, that is the welcome as it came.
+    /// Returns the input that delivers a welcome to a node, or nil to withhold it. Without an injected bug, the welcome
+    /// is unchanged.
     func presented(
         _ welcome: Welcome, from address: PeerAddress, to machine: IdentityMachine, _ process: IdentityMachine.Process
     ) -> NodeInput? {
@@ -90,7 +91,7 @@ extension IdentityWorld {
         return .welcomed(address, welcome)
     }
 
-    /// Whether a link is opened although its dialler objects.
+    /// Whether an injected bug opens a link despite the dialler's cluster mismatch.
     func overlooks(
         _ mismatch: ClusterMismatch, on link: DialledLink, _ welcome: Welcome, _ process: IdentityMachine.Process
     ) -> Bool {

@@ -14,10 +14,10 @@ import NIOCore
 /// This world does not model DNS, regions, the removal of members, `GyreClient`, or the queries that a server sends to
 /// its peers before it starts its node.
 final class IdentityWorld {
-    /// Everything that can be due.
+    /// The events that can be scheduled.
     enum Event {
         case start(IdentityMachine)
-        /// Something happens to a process, if it still runs.
+        /// An event for a process. It is ignored if the process has stopped.
         case process(IdentityMachine, IdentityMachine.Process, ProcessEvent)
         case link(DialledLink, LinkEvent)
         case action(IdentityPlan.Action)
@@ -115,7 +115,7 @@ final class IdentityWorld {
         try self.run(for: duration)
     }
 
-    /// Takes the events of the next `span`.
+    /// Processes the events of the next `span`.
     func run(for span: TimeSpan) throws(Violation) {
         let limit = self.queue.now.advanced(by: span)
         while let event = self.queue.next(until: limit) {
@@ -185,7 +185,7 @@ final class IdentityWorld {
             random: SeededRandom(seed: self.nodeRandom.next()))
     }
 
-    /// Starts a machine after a drawn time, unless it runs by then.
+    /// Starts a machine after a random delay, unless it is running by then.
     func start(_ machine: IdentityMachine, within milliseconds: ClosedRange<Int64>) {
         self.queue.schedule(.start(machine), after: .milliseconds(self.faultRandom.within(milliseconds)))
     }

@@ -1,12 +1,12 @@
-/// Which nodes have a connection to which, as each end sees it.
+/// The connections between nodes, as each end sees them. Pure value; not shared between threads.
 ///
-/// A pair has at most one connection; its number counts up, so that frames of an old one are told apart. Each end learns of
-/// the end of a connection for itself. Pure value; not shared between threads.
+/// A pair has at most one connection. Connections are numbered, so that frames from an old one can be recognized. Each
+/// end learns separately that a connection has closed.
 struct Connections: Sendable {
     private let nodeCount: Int
-    /// By pair: the number of the newest connection.
+    /// The number of the newest connection of each pair.
     private var numbers: [UInt64]
-    /// By end: the connection that this end believes to be open; zero for none.
+    /// The connection that each end believes to be open, or zero for none.
     private var open: [UInt64]
 
     init(nodeCount: Int) {
@@ -18,7 +18,7 @@ struct Connections: Sendable {
     /// The connection to `other` that `node` believes to be open; zero for none.
     func number(at node: Int, to other: Int) -> UInt64 { self.open[node * self.nodeCount + other] }
 
-    /// Whether both ends believe in one and the same connection.
+    /// Whether both ends consider the same connection open.
     func isWhole(_ a: Int, _ b: Int) -> Bool {
         let number = self.number(at: a, to: b)
         return number != 0 && number == self.number(at: b, to: a)

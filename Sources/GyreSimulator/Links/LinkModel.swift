@@ -1,42 +1,41 @@
 package import GyreBase
 
-/// How the links of one run misbehave; drawn once a seed.
+/// The latencies and fault rates of the links, drawn once per seed.
 package struct LinkRates: Hashable, Sendable {
-    /// The least time one message takes.
+    /// The minimum latency of a message.
     package var latencyLeast = TimeSpan.microseconds(100)
-    /// Added to the least: uniform up to this, most of the time.
+    /// The usual upper bound of the uniformly distributed latency that is added to the minimum.
     package var latencySpread = TimeSpan.microseconds(400)
-    /// Of 1,000 messages, how many are lost.
+    /// The number of messages in 1,000 that are lost.
     package var lossPerMille: UInt64 = 0
-    /// Of 1,000 messages, how many arrive twice.
+    /// The number of messages in 1,000 that arrive twice.
     package var duplicatePerMille: UInt64 = 0
-    /// Of 1,000 messages, how many are held back long enough that later ones overtake them.
+    /// The number of messages in 1,000 that are delayed so that later ones can overtake them.
     package var reorderPerMille: UInt64 = 0
-    /// How long a message that is overtaken is held back at most.
+    /// The maximum extra delay of a reordered message.
     package var reorderDelayMost = TimeSpan.milliseconds(50)
 
     /// Links that lose nothing.
     package init() {}
 }
 
-/// Which message arrives when: directed links between the nodes, with latency, loss, duplication, reordering, clogging and
-/// a matrix of cut links.
+/// Decides whether and when each message arrives. It models directed links with latency, loss, duplication, reordering,
+/// clogging and cuts.
 ///
-/// Pure value with its own stream of randomness; not shared between threads.
+/// Pure value with its own random stream; not shared between threads.
 package struct LinkModel: Sendable {
-    /// How many nodes there are.
     package let nodeCount: Int
-    /// How the links misbehave at present.
+    /// The current latencies and fault rates.
     package var rates: LinkRates
     private var random: SeededRandom
-    /// By `from * nodeCount + to`: nothing passes.
+    /// Whether each link drops all messages, indexed by `from * nodeCount + to`.
     private var isCut: [Bool]
-    /// By `from * nodeCount + to`: nothing arrives before this.
+    /// The earliest arrival time on each link, indexed by `from * nodeCount + to`.
     private var cloggedUntil: [Instant]
-    /// By node: how much longer its messages take, in both directions.
+    /// The extra latency of each node's messages, in both directions.
     private var delays: [TimeSpan]
 
-    /// Perfect links between `nodeCount` nodes, until `rates` say otherwise.
+    /// Creates links between `nodeCount` nodes, with no cuts, clogs or extra delays.
     package init(nodeCount: Int, rates: LinkRates, random: SeededRandom) {
         self.nodeCount = nodeCount
         self.rates = rates
@@ -53,10 +52,10 @@ package struct LinkModel: Sendable {
     /// Whether any link is cut.
     package var hasCuts: Bool { self.isCut.contains(true) }
 
-    /// Cuts or mends one direction.
+    /// Cuts or restores one direction of a link.
     package mutating func setCut(_ cut: Bool, from: Int, to: Int) { self.isCut[from * self.nodeCount + to] = cut }
 
-    /// Cuts or mends all links of one node.
+    /// Cuts or restores all links of one node.
     mutating func setIsolated(_ isIsolated: Bool, node: Int) {
         for other in 0..<self.nodeCount where other != node {
             self.setCut(isIsolated, from: node, to: other)
@@ -64,18 +63,18 @@ package struct LinkModel: Sendable {
         }
     }
 
-    /// Makes every message to or from a node take so much longer.
+    /// Adds `delay` to every message to or from a node.
     mutating func setDelay(_ delay: TimeSpan, of node: Int) { self.delays[node] = delay }
 
     /// How much longer than usual a message takes because one of the two nodes has a slow link.
     func delay(from: Int, to: Int) -> TimeSpan { max(self.delays[from], self.delays[to]) }
 
-    /// Holds everything on one direction back until `time`.
+    /// Delays all messages in one direction until `time`.
     package mutating func clog(from: Int, to: Int, until time: Instant) {
         self.cloggedUntil[from * self.nodeCount + to] = time
     }
 
-    /// Mends every link and empties every clog.
+    /// Restores all cut and clogged links.
     package mutating func mendAll() {
         for index in self.isCut.indices {
             self.isCut[index] = false
@@ -83,7 +82,7 @@ package struct LinkModel: Sendable {
         }
     }
 
-    /// How long one message takes now, faults aside.
+    /// Draws the latency of one message, without faults.
     package mutating func drawLatency() -> TimeSpan {
         let spread = UInt64(self.rates.latencySpread.nanoseconds) + 1
         // One message in 64 takes up to eight times as long: real latencies have a tail.
@@ -92,7 +91,7 @@ package struct LinkModel: Sendable {
             nanoseconds: self.rates.latencyLeast.nanoseconds + Int64(self.random.below(spread * factor)))
     }
 
-    /// When a message sent at `now` arrives: at most twice, perhaps never. Appended to `arrivals`.
+    /// Appends the arrival times of a message to `arrivals`: none if it is lost, and two if it is duplicated.
     package mutating func send(from: Int, to: Int, at now: Instant, arrivals: inout [Instant]) {
         guard self.passes(from: from, to: to) else { return }
         if self.random.chance(self.rates.lossPerMille, in: 1_000) { return }
@@ -108,22 +107,22 @@ package struct LinkModel: Sendable {
     }
 }
 
-/// A shape of partition (reliability: 29 % of failures need a partial one).
+/// A shape of network partition. Partial ones are included because 29% of failures require one.
 package enum PartitionShape: CaseIterable, Sendable {
     /// One node is cut off from all others.
     case isolateOne
-    /// Two groups, nothing between them.
+    /// Two groups cannot reach each other.
     case halves
-    /// Two groups that one node still joins.
+    /// Two groups cannot reach each other, but one node can reach both.
     case bridge
-    /// One node is heard but does not hear, or the other way round.
+    /// One node can send but not receive, or the reverse.
     case oneWay
-    /// Two nodes lose each other; all others see both.
+    /// Two nodes cannot reach each other, but all others can reach both.
     case partial
 }
 
 extension LinkModel {
-    /// Cuts links in the given shape, with nodes drawn from `random`; adds to what is already cut.
+    /// Cuts links in the given shape, choosing the nodes with `random`. Existing cuts remain.
     package mutating func cut(_ shape: PartitionShape, random: inout SeededRandom) {
         guard self.nodeCount > 1 else { return }
         let order = (0..<self.nodeCount).shuffled(using: &random)

@@ -19,7 +19,7 @@ extension SimWorld {
         for other in self.nodes where !peers.contains(other.id) {
             let number = self.connections.number(at: index, to: other.index)
             guard number != 0 else { continue }
-            // Nothing travels from now on. The node hears of it when it has finished its step.
+            // The connection closes immediately, but the node is notified only after its current step.
             self.connections.close(at: index, to: other.index)
             self.queue.schedule(
                 .closed(at: index, to: other.index, incarnation: self.nodes[index].incarnationNumber), after: .zero)
@@ -43,7 +43,7 @@ extension SimWorld {
         return incarnation.node.mismatch(with: welcome) == nil
     }
 
-    /// What the dialling node reads in the listener's reply; nil if the listener is down.
+    /// The welcome that the dialling node receives from the listener, or nil if the listener is down.
     private func welcome(of listener: Int, for dialler: Int) -> Welcome? {
         let machine = self.nodes[listener]
         let peer = self.nodes[dialler]

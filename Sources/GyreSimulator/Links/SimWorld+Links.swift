@@ -8,7 +8,7 @@ import NIOCore
 
 /// Messages between nodes, and the connections that carry them.
 extension SimWorld {
-    /// Puts a message on its way, as the bytes that a socket would carry.
+    /// Sends a message, encoded as the bytes that a socket would carry.
     func send(_ message: PeerMessage, from index: Int, to node: NodeID) throws(Violation) {
         guard let intended = self.indexByID[node], intended != index else { return }
         if case .replicate(let tag, _, _, _, _) = message, tag == 0 { self.marks[.readRepaired, default: 0] += 1 }
@@ -55,7 +55,7 @@ extension SimWorld {
         }
     }
 
-    /// The planted bug `digestBeforeGrant`.
+    /// The injected bug `digestBeforeGrant`.
     private func outdated(_ message: PeerMessage, from index: Int) -> PeerMessage {
         guard self.options.plantedBug == .digestBeforeGrant else { return message }
         switch message {
@@ -112,7 +112,7 @@ extension SimWorld {
             self.connections.close(at: node, to: other)
             try self.feed(node, .peerDown(self.nodes[other].id))
         }
-        // Either of them may end at a point of a change that it passes as it hears of this.
+        // Either node may have crashed at a ring change step while it handled `peerDown`.
         guard self.nodes[from].incarnation != nil, self.nodes[to].incarnation != nil else { return }
         self.connections.connect(from, to)
         self.forwardAgain(from, to)

@@ -3,10 +3,11 @@ import GyreCausality
 import GyreRedis
 import NIOCore
 
-/// What the clients of a long list were told (INV 27). It goes back and forth between two keys, and its elements are known by their numbers.
+/// The replies that the clients of a long list received (INV 27). The list is renamed back and forth between two keys,
+/// and its elements are numbered.
 struct BacklogHistory {
     static let keys = ["backlog", "moved"]
-    /// A list is long from some ten of these elements on, and those of other workloads never.
+    /// Pads each element, so that about ten of them make a long list. The lists of other workloads never become long.
     static let padding = String(repeating: "0", count: 800)
     static var rule: SealingRule {
         var rule = SealingRule()
@@ -16,9 +17,9 @@ struct BacklogHistory {
 
     var count = 0
     var pushed: [Int] = []
-    /// Only looked into.
+    /// Used only for lookups, never iterated.
     var popped: Set<Int> = []
-    /// How many elements pops may have taken of which nobody has heard.
+    /// The number of elements that may have been removed by pops with an unknown outcome.
     var blind = 0
 }
 
@@ -26,7 +27,7 @@ extension SimWorld {
     func useBacklog(at host: SimRedisHost) {
         let way = self.redis.random.below(24)
         if way < 2 {
-            // Where sides write apart, a rename makes a new list, which may replace one that it had not seen.
+            // If both sides of a partition can write, a rename creates a new list that may replace one it has not seen.
             // A rename that is written key by key may leave the list under both names.
             guard self.isDecidedOnce(since: 0), self.hasAtomicCommits(at: host) else { return }
             return host.connect().send([way == 0 ? "RENAMENX backlog moved" : "RENAMENX moved backlog"]) { _ in }
@@ -52,7 +53,8 @@ extension SimWorld {
         }
     }
 
-    /// Each segment that a head names is there, no acknowledged element is lost, and none is back.
+    /// Checks that every segment of a list exists, that no acknowledged element is lost, and that no popped element has
+    /// reappeared.
     func checkBacklog() throws(Violation) {
         var seen = self.redis.backlog.popped
         for head in BacklogHistory.keys.compactMap({ self.latest($0).flatMap { Collection($0) } }) {

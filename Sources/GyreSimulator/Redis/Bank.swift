@@ -6,19 +6,19 @@ import GyreRedis
 import GyreStorage
 import NIOCore
 
-/// Accounts whose sum is 0, and which only transactions change (INV 23). If a minority of the owners can serve
-/// them, this holds until a node runs a transaction key by key, and afterwards only the counts are checked.
+/// Accounts that sum to 0 and are changed only by transactions (INV 23). If a minority of the owners can serve the
+/// accounts, a node may run a transaction key by key. From then on, only the transfer counts are checked.
 struct Bank {
-    /// Written as counters and as strings.
+    /// These keys are written both as counters and as strings.
     static let accounts = ["b:0", "b:1", "b:2"]
     /// One more account is a field of this hash, which becomes a journal.
     static let ledger = "b:ledger"
-    /// Each transfer adds 1 to both.
+    /// Two counters that each transfer increments.
     static let twins = ["b:left", "b:right"]
 
-    /// Transfers that were acknowledged.
+    /// The number of acknowledged transfers.
     var transfers = 0
-    /// How often nodes whose lives are over had let reads pass an open transaction.
+    /// The number of reads that bypassed an open transaction in earlier incarnations of the nodes.
     var bypassedBefore: UInt64 = 0
     /// Whether a node without a majority has declined to run a transaction on the accounts atomically.
     var mayBeUnbalanced = false
@@ -53,7 +53,7 @@ extension SimWorld {
             }
         default: break
         }
-        // Beside the transfer, and through any node.
+        // Audit concurrently with the transfer, through a random node.
         guard let other = self.nodes[Int(self.redis.random.below(UInt64(self.plan.machineCount)))].incarnation?.redis
         else {
             return
@@ -71,14 +71,14 @@ extension SimWorld {
         self.strikeSoon(at: host)
         connection.send(commands) { replies in
             let reply = replies[commands.count - 1]
-            // An `EXEC` that runs key by key has not said yet what became of it.
+            // The header of an `EXEC` that runs key by key does not report its outcome.
             if case .header = reply { return }
             if reply.items != nil { self.redis.bank.transfers += 1 }
             for key in Bank.twins { self.noteIncrement(of: key, reply == .nullArray ? .overloaded : reply) }
         }
     }
 
-    /// Whether reads without locks meet a holder of every transaction, and wait there.
+    /// Whether every unlocked read reaches a holder of each open transaction and waits for its outcome.
     private var readsMeetHolders: Bool {
         let bypassed = self.nodes.reduce(self.redis.bank.bypassedBefore) {
             $0 + ($1.incarnation?.node.counters.transactionsBypassed ?? 0)
@@ -128,7 +128,8 @@ extension SimWorld {
         }
     }
 
-    /// When all is healed, each transfer is there wholly or not at all, and no transaction is left on a disk (INV 24).
+    /// Checks, after all faults have ended, that each transfer is atomic and that no transaction remains on a disk (INV
+    /// 24).
     func checkBank() throws(Violation) {
         let ledger = self.latest(Bank.ledger).flatMap { Collection($0) }?.value(of: ByteBuffer(string: "sum"), at: 0)
         let found = ((Bank.twins + Bank.accounts).map { self.latest($0)?.value } + [ledger]).map {

@@ -8,15 +8,15 @@ import NIOCore
 /// byte, and no command clears it.
 struct BitmapHistory {
     static let key = "bitmap"
-    /// The least time between two commands in the strict workload.
+    /// The minimum time between two commands in the strict workload.
     static let strictInterval = TimeSpan.milliseconds(100)
 
-    /// A stream of its own, which leaves the choices of the other clients as they are.
+    /// A separate random stream, so that this workload does not affect the choices of other clients.
     var random: SeededRandom
-    /// The offsets of all writes that were sent. Only looked into.
+    /// The offsets of all writes that were sent. Used only for lookups, never iterated.
     var sent: Set<Int> = []
     var acknowledged: [Int] = []
-    /// The commands that may have rewritten the string without being acknowledged.
+    /// The number of commands that may have rewritten the string without being acknowledged.
     var unsettledCount = 0
     /// Whether the key was strict whenever a command was sent.
     var isStrict = true
@@ -65,7 +65,7 @@ extension SimWorld {
         case 0: self.readBitmap("GET \(key)", at: host)
         case 1: self.readBitmap("GETRANGE \(key) 0 -1", at: host)
         case 2: self.changeBitmap(["EXPIRE \(key) 1000000000"], setting: nil, at: host)
-        // A few of these make the journal begin anew.
+        // A few of these appends make the journal restart.
         case 3: self.changeBitmap(["APPEND \(key) \(String(repeating: "@", count: 3_000))"], setting: nil, at: host)
         case 4: self.changeBitmap(["SETRANGE \(key) \(offset) A"], setting: offset, at: host)
         case 5: self.changeBitmap(["BITFIELD \(key) SET u1 \(bit) 1"], setting: offset, at: host)

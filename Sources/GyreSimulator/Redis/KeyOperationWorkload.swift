@@ -7,16 +7,16 @@ import GyreNode
 import GyreRedis
 import NIOCore
 
-/// Clients of HTTP and of the native protocol, which send key operations for the counters and collections that Redis clients use.
-/// They enter what they were told into the same history, so INV 19 and INV 20 cover them.
+/// HTTP and native clients, which send key operations for the same counters and collections that Redis clients use.
+/// They record their replies in the same history, so INV 19 and INV 20 cover them.
 extension SimWorld {
     /// The TTL that keys and fields get. No sum of clock jumps reaches it, so nothing may expire.
     private static let timeToLiveSeconds: UInt64 = 10 * 365 * 86_400
-    /// How many nodes a client tries while it is told that nothing was changed.
+    /// The maximum number of nodes that a client tries when its operation fails without effect.
     private static let operationAttemptsMax = 3
 
-    /// Sometimes sends an operation. Runs with a planted bug send none, and neither do clients of older nodes, so the recorded
-    /// seeds of both stay valid.
+    /// Sometimes sends an operation. Runs with an injected bug send none, and neither do clients of older nodes, so the
+    /// recorded seeds of both stay valid.
     func sendKeyOperation() {
         guard self.options.plantedBug == nil, self.redis.operationRandom.chance(1, in: 3),
             let host = self.drawOperationHost()
@@ -39,7 +39,7 @@ extension SimWorld {
         keys[Int(self.redis.operationRandom.below(UInt64(keys.count)))]
     }
 
-    /// A random node, if it runs and knows key operations.
+    /// Picks a random node. Returns nil if it is down or does not support key operations.
     private func drawOperationHost() -> SimRedisHost? {
         let machine = self.nodes[Int(self.redis.operationRandom.below(UInt64(self.plan.machineCount)))]
         guard let incarnation = machine.incarnation, incarnation.node.membership.me.format >= .keyOperations else {
@@ -48,7 +48,7 @@ extension SimWorld {
         return incarnation.redis
     }
 
-    /// However often the client sends the increment, it may count once at most.
+    /// Sends an increment, which must count at most once however often the client retries it.
     private func count(_ operation: KeyOperation, on key: String, at host: SimRedisHost) {
         self.redis.counts[key, default: .init()].possible += 1
         self.send(operation, on: key, at: host) { response in
@@ -73,7 +73,7 @@ extension SimWorld {
         }
     }
 
-    /// The reply does not say whether the read had the member, so the member is only excused from being there.
+    /// Removes a member. The reply does not say whether the member was found, so it is only marked as possibly removed.
     private func removeMember(from key: String, at host: SimRedisHost) {
         guard let member = self.redis.members[key]?.firstIndex(where: { $0.isAdded && !$0.mayBeGone }) else { return }
         self.redis.members[key]?[member].mayBeGone = true
@@ -82,7 +82,8 @@ extension SimWorld {
         }
     }
 
-    /// Sends an operation with random options, and again to other nodes as the Swift client would. `then` gets the last reply.
+    /// Sends an operation with random options, and retries on other nodes as the Swift client would. `then` gets the
+    /// last reply.
     private func send(
         _ operation: KeyOperation, on key: String, at host: SimRedisHost, attempt: Int = 1,
         then: @escaping (ClientResponse) -> Void

@@ -15,7 +15,7 @@ extension RedisCluster {
         self.world.links.setCut(drops, from: sender, to: receiver)
     }
 
-    /// Makes every message to or from a node take so much longer.
+    /// Adds `delay` to every message to or from a node.
     package func setLinkDelay(_ delay: TimeSpan, of node: Int) { self.world.links.setDelay(delay, of: node) }
 
     /// Stops the process of a node for a while. Its connections stay open.
@@ -30,7 +30,7 @@ extension RedisCluster {
         }
     }
 
-    /// Lets time pass until a node is connected to all others that run.
+    /// Runs until a node is connected to all other running nodes.
     package func awaitLinks(of node: Int) throws {
         let peers = self.world.nodes.filter { $0.incarnation != nil && $0.index != node }.map(\.index)
         let isLinked = { peers.allSatisfy { self.world.connections.isWhole(node, $0) } }

@@ -7,7 +7,8 @@ import GyreRedis
 package import GyreStorage
 package import NIOCore
 
-/// Simulated nodes that Redis clients talk to, in virtual time and without faults but those that are asked for: for tests of commands.
+/// A simulated cluster for tests of Redis commands. It runs in virtual time, and has only the faults that a test
+/// injects.
 package final class RedisCluster {
     /// A node's warning that a clock is wrong.
     package struct ClockWarning: Sendable {
@@ -24,14 +25,15 @@ package final class RedisCluster {
     /// The hash of everything that has happened so far.
     package var traceHash: TraceHash { self.world.hash }
 
-    /// Starts the nodes. With three or more, N is 3, and R and W are 2. With `isUpgraded` off, they are of the version before atomic commits.
+    /// Starts the nodes. With three or more, N is 3, and R and W are 2. If `isUpgraded` is false, the nodes use the
+    /// format before atomic commits.
     package convenience init(nodes: Int = 1, seed: UInt64 = 1, isUpgraded: Bool = true, collects: Bool = false) throws {
         var plan = Self.plan(nodes: nodes, collects: collects)
         if !isUpgraded { plan.format = .subscriptionCounts }
         try self.init(booting: plan, seed: seed)
     }
 
-    /// Starts the nodes with programs that read at most `format`. The `spares` are machines that can `join` later.
+    /// Starts nodes whose newest supported format is `format`. The `spares` are machines that can join later.
     package convenience init(
         nodes: Int, format: FormatVersion, spares: Int = 0, isStrict: Bool = false,
         limits: CollectionLimits = .large, seed: UInt64 = 1
@@ -49,7 +51,7 @@ package final class RedisCluster {
         self.init(try Self.world(plan, seed: seed))
         try self.world.boot()
         self.splitWork(false)
-        // A node grants no locks until those of an earlier life have run out.
+        // A node grants no locks until those of its previous incarnation have expired.
         try self.wait(.seconds(4))
     }
 
@@ -80,12 +82,12 @@ package final class RedisCluster {
         return host
     }
 
-    /// Lets the nodes that run end a turn of 1 ms wherever they can, or nowhere.
+    /// Makes the running nodes yield for 1 ms at every opportunity, or never.
     package func splitWork(_ splits: Bool = true) {
         for node in self.world.nodes { node.incarnation?.redis?.turnOdds = splits ? 1 : 0 }
     }
 
-    /// Makes lists long from so many bytes on.
+    /// Sets the size at which a list becomes long, and the size of its segments, in bytes.
     package func sealLists(from long: Int, every segment: Int) {
         (self.world.redis.sealingRule.longBytes, self.world.redis.sealingRule.segmentBytes) = (long, segment)
         for node in self.world.nodes {
@@ -93,16 +95,16 @@ package final class RedisCluster {
         }
     }
 
-    /// Tells a node how much room its disk has.
+    /// Tells a node how much free space its disk has.
     package func setDiskRoom(_ room: DiskRoom, of node: Int) throws { try self.world.feed(node, .room(room)) }
 
-    /// A new client of a node that runs.
+    /// Connects a new client to a running node.
     package func connect(_ node: Int = 0) -> SimConnection { self.host(node).connect() }
 
     /// Sets how long a node takes for work on another thread, such as decoding a large value.
     package func setBackgroundDelay(_ delay: TimeSpan, of node: Int) { self.host(node).backgroundDelay = delay }
 
-    /// Sends commands in one piece, and returns what has come when all have their replies, or after a minute.
+    /// Sends commands as one pipeline. Returns the received text when all of them have replies, or after a minute.
     @discardableResult
     package func ask(_ connection: SimConnection, _ commands: [String]) throws -> String {
         connection.send(commands)
@@ -110,7 +112,7 @@ package final class RedisCluster {
         return connection.take()
     }
 
-    /// Asks a node as clients of other protocols do.
+    /// Sends a request to a node as the clients of other protocols do.
     package func ask(_ request: ClientRequest, at node: Int = 0) throws -> ClientResponse {
         var response: ClientResponse?
         self.host(node).ask(request, timeout: .seconds(3)) { response = $0 }
@@ -118,32 +120,32 @@ package final class RedisCluster {
         return response ?? .failed(.timeout)
     }
 
-    /// Lets time pass.
+    /// Runs the cluster for up to `span`, or until `isDone` is true.
     package func wait(_ span: TimeSpan, until isDone: () -> Bool = { false }) throws {
         try self.world.run(until: self.now.advanced(by: span), isDone: isDone)
     }
 
-    /// Lets exactly so much time pass, whereas `wait` ends with the last event that is due.
+    /// Advances the time by exactly `span`. In contrast, `wait` stops at the last event that is due.
     package func pass(_ span: TimeSpan) throws { try self.world.run(to: self.now.advanced(by: span)) }
 
     /// The virtual time.
     package var now: Instant { self.world.queue.now }
-    /// What the cluster's clocks show.
+    /// The cluster time on the first node.
     package var clusterTime: WallTime { self.host(0).clusterTime }
-    /// The bytes that Redis clients make a node keep.
+    /// The memory that a node uses for its Redis clients, in bytes.
     package func memory(of node: Int) -> Int { self.host(node).memory.bytes }
-    /// Adds to them, as other clients would.
+    /// Adds to that node's memory use, as other Redis clients would.
     package func takeMemory(_ bytes: Int, of node: Int) { self.host(node).memory.count(bytes) }
 
     /// The bytes that the nodes have received from each other so far.
     package var peerBytes: Int { self.world.told?.peerBytes ?? 0 }
-    /// What nodes were asked for Redis clients since the last call, and when.
+    /// The requests that the Redis layers have sent to their nodes since the last call, with their times.
     package func takeRequests() -> [(at: Instant, request: ClientRequest)] { self.world.told?.requests.takeAll() ?? [] }
-    /// What nodes have sent each other for Redis clients since the last call.
+    /// The messages that the Redis layers have sent to other nodes since the last call.
     package func takePublished() -> [(node: Int, channel: ByteBuffer, message: ByteBuffer)] {
         self.world.told?.published.takeAll() ?? []
     }
-    /// Hands a node a message as if another had sent it, by default the node with the next number.
+    /// Delivers a message to a node as if `sender` had sent it. The default sender is the node with the next index.
     package func receive(_ message: ByteBuffer, on channel: ByteBuffer, at node: Int, from sender: Int? = nil) {
         let sender = sender ?? (node + 1) % self.world.nodes.count
         self.host(node).service.receive(message, on: channel, from: self.id(of: sender))
@@ -152,7 +154,7 @@ package final class RedisCluster {
     /// The identity of a node.
     package func id(of node: Int) -> NodeID { self.world.nodes[node].id }
 
-    /// Lets a node answer as a Sentinel until it ends, for the cluster `shop`. Its port is 7000 and its number.
+    /// Makes a node act as a Sentinel for the cluster `shop` until it stops. Its port is 7000 plus its index.
     package func beginSentinel(_ node: Int, host: String? = "h", syncs: Bool = true, isClusterNode: Bool = false) {
         let address = host.map { RedisAddress(host: $0, port: UInt16(7_000 + node)) }
         self.host(node).service.beginSentinel(
@@ -165,15 +167,16 @@ package final class RedisCluster {
         self.host(node).service.onStopping()
     }
 
-    /// Tells a node to leave, and lets time pass until it knows of the change of the ring.
+    /// Tells a node to leave, and runs until it knows about the ring change.
     package func beginLeaving(_ node: Int) throws {
         _ = try self.ask(.admin(.ring(.leave(self.world.nodes[node].id, isForced: false))), at: node)
         try self.wait(.seconds(30)) { self.host(node).isRingChanging }
     }
 
-    /// Ends a node at once.
+    /// Kills a node's process.
     package func kill(_ node: Int) throws { try self.world.stop(node, losingPower: false) }
-    /// Cuts the power of a node after so many messages and answers of its disk; false, without a cut, if it has fewer within `span`.
+    /// Cuts a node's power after it has handled `steps` messages and disk replies. Returns false, without cutting the
+    /// power, if it handles fewer within `span`.
     package func cutPower(of node: Int, afterSteps steps: Int, within span: TimeSpan) throws -> Bool {
         let machine = self.world.nodes[node]
         let last = machine.steps + UInt64(steps)
@@ -183,7 +186,7 @@ package final class RedisCluster {
         return true
     }
 
-    /// Drops all messages between these nodes and the others; none for no nodes.
+    /// Drops all messages between the nodes in `side` and the others. An empty list restores all links.
     package func isolate(_ side: [Int]) {
         for a in self.world.nodes.indices {
             for b in self.world.nodes.indices {
@@ -192,23 +195,23 @@ package final class RedisCluster {
         }
     }
 
-    /// Lets every message take exactly so long.
+    /// Gives every message a latency of exactly `span`.
     package func setLatency(_ span: TimeSpan) {
         (self.world.links.rates.latencyLeast, self.world.links.rates.latencySpread) = (span, .zero)
     }
 
-    /// How many records of transactions the disk of a node has.
+    /// The number of transaction records on a node's disk.
     package func transactionRecords(of node: Int) -> Int { self.world.nodes[node].disk.recovered.transactions.count }
 
     /// How often the disk of a node has synced for a record or a transaction's entry.
     package func dataSyncs(of node: Int) -> Int { self.world.nodes[node].disk.dataSyncs }
 
-    /// What each owner of a key has on its disk.
+    /// The record that each owner of a key has on its disk.
     package func records(of name: ObjectName) -> [Siblings] {
         self.world.owners(of: name).map { self.world.nodes[$0].disk.siblings(name) }
     }
 
-    /// Lets a checker hear what any disk writes.
+    /// Calls `body` for every write to any disk.
     package func onStaged(_ body: @escaping (StorageRequest, StorageOutcome) -> Void) {
         self.world.told?.onStaged = body
     }
@@ -221,7 +224,8 @@ package final class RedisCluster {
         if let copy = self.world.nodes[node].copy { self.world.nodes[node].disk = copy }
     }
 
-    /// Ends all nodes and starts them again, with that format if there is one, and on the copies if they are `putBack`.
+    /// Restarts all nodes, with `format` if it is given. With `putBack`, they start from the saved copies of their
+    /// disks.
     package func restart(format: FormatVersion? = nil, putBack: Bool = false) throws {
         for machine in self.world.members {
             try self.kill(machine.index)
@@ -231,7 +235,7 @@ package final class RedisCluster {
         for machine in self.world.members { try self.start(machine.index) }
     }
 
-    /// Whether the first node may write a format, as far as other regions are concerned.
+    /// Whether the other regions support `format`, according to the first running node.
     package func regionsRead(_ format: FormatVersion) -> Bool {
         self.world.witness?.incarnation?.node.regionsRead(format) ?? false
     }
@@ -242,15 +246,15 @@ package final class RedisCluster {
     /// The change log of each node.
     package var logs: [LogExtent] { self.world.members.map(\.disk.recovered.changes) }
 
-    /// Lets nodes that start from now on keep their log for so long after a reader has asked.
+    /// Sets how long nodes keep their change log after a reader's request. It applies to nodes that start later.
     package func keepLogs(for span: TimeSpan) { self.world.plan.regions.watchSpan = span }
 
-    /// Lets the wall clocks of all nodes jump.
+    /// Moves the wall clocks of all nodes by `span`.
     package func moveClocks(by span: TimeSpan) {
         for node in self.world.nodes { node.wallOffset += span.wholeMilliseconds }
     }
 
-    /// Lets the wall clock of one node jump.
+    /// Moves the wall clock of one node by `span`.
     package func moveClock(of node: Int, by span: TimeSpan) {
         self.world.nodes[node].wallOffset += span.wholeMilliseconds
     }
@@ -267,7 +271,7 @@ package final class RedisCluster {
         }
     }
 
-    /// Starts a node again, with a program that reads at most `format` if one is given.
+    /// Restarts a stopped node. If `format` is given, it becomes the node's newest supported format.
     package func start(_ node: Int, format: FormatVersion? = nil) throws {
         if let format { self.world.nodes[node].format = format }
         try self.world.start(node)

@@ -5,25 +5,26 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// What Redis clients have done with counters, collections and transactions, through any nodes and under every fault. A command counts as possibly
-/// done from the moment it is sent, since its node may end before it replies.
+/// The history of Redis clients' operations on counters, collections and transactions, across all nodes and faults. A
+/// command counts as possibly applied from the moment it is sent, because its node may stop before it replies.
 struct RedisHistory {
-    /// A number that clients add 1 to.
+    /// The increments of one counter.
     struct Count {
         var acknowledged = 0
-        /// All increments that were sent, but for those that had no effect for certain.
+        /// All increments that were sent, except those that certainly had no effect.
         var possible = 0
     }
 
     /// A member, which is added once.
     struct Member {
         var isAdded = false
-        /// Somebody has tried to remove it.
+        /// Whether a client has tried to remove the member.
         var mayBeGone = false
         var isGone = false
     }
 
-    /// A transaction that was acknowledged: by register, the transaction whose value it has read (0 for none), and what it has written.
+    /// An acknowledged transaction. `reads` gives the transaction whose value it read from each register (0 for none),
+    /// and `writes` lists the registers that it wrote.
     struct Committed {
         let id: Int
         let reads: [(register: Int, writer: Int)]
@@ -33,23 +34,23 @@ struct RedisHistory {
     static let counters = ["c0", "c1", "c2"]
     static let registers = ["r0", "r1", "r2"]
     static let collections = ["set", "hash", "sorted", "q0", "q1"]
-    /// The field of the hash and of the sorted set that is added to.
+    /// The hash field and sorted set member that clients increment.
     static let sum = "sum"
 
     var random: SeededRandom
     /// The random stream of the clients that send key operations.
     var operationRandom: SeededRandom
     var bitmap: BitmapHistory
-    /// By key.
+    /// The increments of each key.
     var counts: [String: Count] = [:]
     var members: [String: [Member]] = [:]
-    /// Pops that may have taken an element of which nobody has heard.
+    /// The number of pops with an unknown outcome, each of which may have removed an element.
     var blindPops = 0
     var transactions = 0
     var committed: [Committed] = []
     var bank = Bank()
     var stream = StreamHistory()
-    /// By the tag of a lock, for a planted bug.
+    /// Each node's record when a lock was requested, by the lock's tag. The injected bug `digestBeforeGrant` uses this.
     var earlyReads: [UInt64: [Siblings]] = [:]
     var backlog = BacklogHistory()
     var sealingRule = BacklogHistory.rule
@@ -60,20 +61,20 @@ struct RedisHistory {
 }
 
 extension Reply {
-    /// Whether it says that its command had no effect.
+    /// Whether the reply means that the command had no effect.
     var isRefusal: Bool { ["UNAVAILABLE", "NOTMEMBER", "OVERLOADED"].contains(self.code) }
     var items: [Reply]? { if case .array(let all) = self { all } else { nil } }
     var number: Int { if case .bulk(let text) = self { Int(String(buffer: text)) ?? 0 } else { 0 } }
 }
 
 extension SimWorld {
-    /// Lets a client do something at a node, and goes on while clients are served.
+    /// Sends random commands, and schedules the next ones while clients are being served.
     func onRedisClient() {
         guard self.isServing else { return }
         self.queue.schedule(.redisClient, after: .milliseconds(self.redis.random.within(1...160)))
         self.sendKeyOperation()
         self.useBitmap()
-        // Some come together, and want the same.
+        // Sometimes several clients run the same kind of operation on one key at once.
         let (kind, key) = (self.redis.random.below(10), Int(self.redis.random.below(30)))
         for _ in 0..<(self.redis.random.chance(1, in: 5) ? 3 : 1) {
             let machine = self.nodes[Int(self.redis.random.below(UInt64(self.plan.machineCount)))]
@@ -90,7 +91,7 @@ extension SimWorld {
         }
     }
 
-    /// A script's share of the time: mostly none, and sometimes so much that its locks have to be renewed.
+    /// Draws the duration of a script. It is usually negligible, but sometimes so long that the locks must be renewed.
     private func drawSleep() -> String { "SLEEP \(self.redis.random.chance(1, in: 12) ? 2_500 : 1)" }
 
     // MARK: - Counters
@@ -191,7 +192,7 @@ extension SimWorld {
 
     // MARK: - Transactions
 
-    /// Reads two registers, and writes its own number into the first or into both.
+    /// Reads two registers, and writes the transaction's number to the first one or to both.
     private func transact(on registers: [Int], at host: SimRedisHost) {
         self.redis.transactions += 1
         let (id, writes) = (self.redis.transactions, self.redis.random.chance(1, in: 2) ? registers : [registers[0]])
@@ -215,13 +216,13 @@ extension SimWorld {
 }
 
 extension PlantedBug {
-    /// Whether it shows only where there are Redis clients.
+    /// Whether the bug can be detected only in runs with Redis clients.
     var isOfRedis: Bool {
         [.countByValue, .countOnOwnRecord, .gatherByValue, .watchWithoutLocks, .headBeforeSegment].contains(self)
             || self.isOfBank
     }
 
-    /// Whether it breaks the atomic commit.
+    /// Whether the bug breaks atomic commit.
     var isOfBank: Bool {
         [
             .commitKeyByKey, .readWithoutProbe, .voteWithoutEntry, .forgetEntry, .forgetDecision,

@@ -2,9 +2,9 @@ import GyreBase
 package import GyreRedis
 import NIOCore
 
-/// A Redis client's connection to a simulated node. Commands are lines, as a person types them.
+/// A Redis client's connection to a simulated node. Commands are given as lines of text, in the inline format.
 package final class SimConnection {
-    /// The node's side, which the client keeps alive.
+    /// The connection as the node sees it. `client` keeps it alive.
     private final class Outlet: Connection {
         weak var owner: SimConnection?
         var remoteHost: String { self.owner?.localHost ?? "" }
@@ -32,12 +32,12 @@ package final class SimConnection {
     }
 
     private let host: SimRedisHost
-    /// The node's side of it.
+    /// The node's state for this client.
     package let client: Client
     /// The client's IP address.
     package var localHost = "127.0.0.1"
     private var parser = CommandParser()
-    /// What has come and was not taken yet, as values and as bytes.
+    /// The replies received since the last `take`. `received` has the same replies as bytes.
     private(set) var replies: [Reply] = []
     private var received = ByteBuffer()
     private var awaited: (count: Int, then: ([Reply]) throws(Violation) -> Void)?
@@ -49,19 +49,19 @@ package final class SimConnection {
         outlet.owner = self
     }
 
-    /// Sends commands in one piece.
+    /// Sends commands as one pipeline.
     package func send(_ commands: [String]) {
         self.parser.append(ByteBuffer(string: commands.map { $0 + "\r\n" }.joined()))
         self.wake()
     }
 
-    /// The same; `then` gets one reply for each, unless the node ends first.
+    /// Sends commands, and calls `then` with one reply for each, unless the node stops first.
     func ask(_ commands: [String], then: @escaping ([Reply]) throws(Violation) -> Void) {
         (self.replies, self.awaited) = ([], (commands.count, then))
         self.send(commands)
     }
 
-    /// The same, and the connection is closed afterwards.
+    /// Like `ask`, but closes the connection after the replies have arrived.
     func send(_ commands: [String], then: @escaping ([Reply]) throws(Violation) -> Void) {
         self.ask(commands) { replies throws(Violation) in
             self.close()
@@ -69,20 +69,20 @@ package final class SimConnection {
         }
     }
 
-    /// The bytes that have come since the last call, with a space for each end of a line.
+    /// Returns the text received since the last call, with each line ending replaced by a space.
     package func take() -> String {
         defer { (self.replies, self.received) = ([], ByteBuffer()) }
         return String(buffer: self.received).split(separator: "\r\n", omittingEmptySubsequences: false).dropLast()
             .joined(separator: " ")
     }
 
-    /// The same as values.
+    /// Like `take`, but returns the replies as values.
     package func takeReplies() -> [Reply] {
         defer { _ = self.take() }
         return self.replies
     }
 
-    /// How many replies and messages have come since the last `take`.
+    /// The number of replies and messages received since the last `take`.
     package var replyCount: Int { self.replies.count }
 
     /// Whether every command has its reply.
@@ -90,7 +90,7 @@ package final class SimConnection {
         !self.isAwake && self.parser.bufferedBytes == 0 && self.client.pendingCount == 0 && !self.client.isPaused
     }
 
-    /// Ends it, as a client that is killed does.
+    /// Closes the connection abruptly, as if the client had been killed.
     package func close() { self.client.disconnect() }
 
     private func wake() {

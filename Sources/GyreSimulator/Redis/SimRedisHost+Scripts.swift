@@ -4,11 +4,11 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// There is no Lua here. A script is commands with `;` between them, and replies with all their replies. `SLEEP n` takes so many milliseconds.
-/// `KEYS[n]` stands for the script's nth key.
-/// A library begins with `FUNCTIONS` and their names, and each of them runs the rest.
+/// Simulates scripts without Lua. A script is a list of commands separated by `;`, and returns an array of their
+/// replies. `SLEEP n` takes n milliseconds, and `KEYS[n]` stands for the script's nth key. A library begins with
+/// `FUNCTIONS` and the function names, and each function runs the remaining commands.
 extension SimRedisHost {
-    /// Nothing can wait here, so a key that is not named is read before the command that uses it.
+    /// The script's view of the node. It cannot block, so an undeclared key is read before the command that uses it.
     private struct World: ScriptWorld {
         let host: SimRedisHost
         /// False after a read has failed, so that the command which needs its keys fails too.

@@ -9,9 +9,9 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// The world of the Redis layer in one life of a simulated node. What it is asked happens as an event of its own.
+/// Hosts the Redis layer for one incarnation of a simulated node. Each request to the node runs as a separate event.
 final class SimRedisHost: RedisHost {
-    /// The connection that the node's replies to it go to; no other client has it.
+    /// The reserved connection number for the node's replies to the Redis layer.
     static let connection = UInt64.max - 2
     private static let memoryBytes = 256 << 20
 
@@ -20,18 +20,18 @@ final class SimRedisHost: RedisHost {
     private let incarnation: UInt64
     private var random: SeededRandom
     private var turns: SeededRandom
-    /// One of so many looks finds that the turn is over; none for 0.
+    /// One in this many checks of `isTurnOver` returns true. Zero means never.
     var turnOdds: UInt64 = 4
     /// How long work on another thread takes.
     var backgroundDelay = TimeSpan.milliseconds(5)
     private var waiting: [UInt64: (ClientResponse) -> Void] = [:]
-    /// The locks that were asked for and, by a planted bug, not taken.
+    /// The locks that were requested but skipped because of an injected bug.
     private var skippedLocks: Set<RequestID> = []
     private var requests: UInt64 = 0
     private var connections: UInt64 = 0
     /// The scripts that are running, the oldest first.
     var scriptSessions: [(session: ScriptSession, since: Instant)] = []
-    /// How many sequences of scripts it was given.
+    /// The number of script sequences that the host has been asked to run.
     var scriptSequenceCount = 0
     let memory = Account(most: SimRedisHost.memoryBytes, of: nil)
     private(set) lazy var service = RedisService(
@@ -46,7 +46,7 @@ final class SimRedisHost: RedisHost {
         self.service.executor.sealingRule = world.redis.sealingRule
     }
 
-    /// Has `body` done later, unless this life is over by then.
+    /// Runs `body` after `span`, unless this incarnation has ended by then.
     func later(_ span: TimeSpan = .zero, _ body: @escaping () throws(Violation) -> Void) {
         self.world.queue.schedule(.redis(node: self.machine.index, incarnation: self.incarnation, body), after: span)
     }
@@ -65,7 +65,7 @@ final class SimRedisHost: RedisHost {
         return SimConnection(self, number: self.connections)
     }
 
-    /// The node has replied.
+    /// Delivers the node's response to a request.
     func take(_ response: ClientResponse, to request: UInt64) { self.waiting.removeValue(forKey: request)?(response) }
 
     // MARK: - Store
@@ -89,8 +89,8 @@ final class SimRedisHost: RedisHost {
         if let strict = self.world.plan.strict, self.world.injectsFaults, !self.world.plan.faults.isEmpty {
             timeout = min(timeout, strict.requestTimeout)
         }
-        // Where disks are lost, only a write that all owners have must stay: as in a bucket that asks for all.
-        // The strict and the backup workload rely on majorities alone.
+        // If disks can be lost, only a write on all owners is sure to survive, so write to all of them. The strict and
+        // backup workloads rely on majorities alone.
         let faults = self.world.plan.faults
         let isMixed = self.world.plan.strict == nil && self.world.backups == nil
         let asksAll = isMixed && (faults.contains(.disk) || faults.contains(.membership))
@@ -143,14 +143,14 @@ final class SimRedisHost: RedisHost {
     }
 
     func usesBallots(in bucket: ByteBuffer) -> Bool {
-        // The executor then relies on the probe for strict keys too, and the planted bug skips the probe.
+        // The executor then relies on the probe for strict keys too, and the injected bug skips the probe.
         if self.world.options.plantedBug == .readWithoutProbe { return false }
         return self.machine.incarnation?.node.usesBallots(in: bucket) ?? false
     }
 
     var majority: Int { self.machine.incarnation?.node.quorum.majority ?? 1 }
 
-    /// The place of its node in the world.
+    /// The node's index in the world.
     var index: Int { self.machine.index }
 
     var diskFormat: FormatVersion { self.machine.diskFormat }

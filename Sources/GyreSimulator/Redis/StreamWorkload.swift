@@ -4,11 +4,11 @@ import GyreData
 import GyreRedis
 import NIOCore
 
-/// What the producers of one stream and the consumers of its group were told. Entries are known by their IDs.
+/// The replies that the producers and consumers of one stream received. Entries are identified by their IDs.
 struct StreamHistory {
     var hasGroup = false
     var added: [String] = []
-    /// Only looked into.
+    /// Used only for lookups, never iterated.
     var delivered: Set<String> = []
 }
 
@@ -44,7 +44,7 @@ extension SimWorld {
         host.connect().send([command]) { replies throws(Violation) in try then(replies[0]) }
     }
 
-    /// Each acknowledged entry has an ID of its own, and was delivered, is pending, or is still to come.
+    /// Checks that each acknowledged entry has a unique ID, and is delivered, pending or still to be delivered.
     func checkStream() throws(Violation) {
         let stream = StreamState(self.latest("stream").flatMap { Collection($0) } ?? Collection(.stream)).reconciled
         let ahead = stream.groups.flatMap {

@@ -1,8 +1,9 @@
 import GyreBase
 import GyreMessages
 
-/// The end of some runs with regions. A copy of one region is started, and then that region is put back from the copy. Both get writes,
-/// restarts and a new node. Both must unlink themselves, and neither may change anything in the other regions.
+/// The final phase of some multi-region runs. It starts a copy of one region, and then restores the original region
+/// from that copy. Both clusters get writes, restarts and a new node. Both must unlink themselves without changing
+/// anything in the other regions.
 struct CopyTrial {
     private static let keys = (0..<8).map { "kept\($0)" }
 
@@ -36,7 +37,8 @@ struct CopyTrial {
         try self.write(Self.keys.map { "DEL \($0)" })
         // A node that has stored nothing since the copy is not outdated, and may link until its region unlinks itself.
         try self.write(self.keyOfEachMember().map { "SET \($0) v" })
-        // The other regions learn from pings how far the disks have come, and the tombstones are collected.
+        // Wait until pings have told the other regions how far the disks have advanced, and the tombstones are
+        // collected.
         try self.regions.wait(.seconds(3))
         try self.regions.putBack(self.victim)
         try self.disturb(self.victim, until: .putBack, commands: [])

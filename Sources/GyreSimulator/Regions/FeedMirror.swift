@@ -4,19 +4,20 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// A reader of the change feed, which has to hear of the last state of every key or be told to list anew (INV 30).
+/// A reader of the change feed. It must receive the latest state of every key, or be told to list the keys again (INV
+/// 30).
 final class FeedMirror {
     private let world: SimWorld
     private var cursor: FeedCursor?
     private var seen: [ObjectName: VersionVector] = [:]
-    /// The keys of which it has last heard a value without a TTL.
+    /// The keys whose last reported value had no TTL.
     private var living: Set<ObjectName> = []
-    /// Counts its pages; one whose node has ended is given up.
+    /// Numbers the page requests. A request is abandoned at `busyUntil`, in case its node has stopped.
     private var (attempt, busyUntil) = (0, Instant.start)
 
     init(_ world: SimWorld) { self.world = world }
 
-    /// Reads the next page, unless one is under way.
+    /// Reads the next page, unless a read is in flight.
     func read(at host: SimRedisHost) {
         guard self.world.queue.now >= self.busyUntil else { return }
         let attempt = self.attempt + 1
@@ -58,7 +59,7 @@ final class FeedMirror {
         return true
     }
 
-    /// The first key whose state it has not heard.
+    /// Describes the first key whose latest state the reader has not received.
     var firstStale: String? {
         (self.world.storedNames + self.living.sorted()).first { name in
             let versions = self.world.joined(name).versions.filter { !$0.isEnded }

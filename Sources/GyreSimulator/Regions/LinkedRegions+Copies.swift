@@ -2,7 +2,8 @@ import GyreBase
 package import GyreMessages
 import GyreNode
 
-/// Copies of regions, and regions that are put back from copies. Both use the disks that `RedisCluster.copyDisks` has saved.
+/// Starts copies of regions, and restores regions from copies. Both use the disks that `RedisCluster.copyDisks` has
+/// saved.
 extension LinkedRegions {
     /// Starts a copy of a region in a network of its own, from which it reaches the other regions. Returns its index in `clusters`.
     package func startCopy(of region: Int, hasLinksOff: Bool = false) throws(Violation) -> Int {
@@ -38,7 +39,8 @@ extension LinkedRegions {
         for machine in world.members { try world.start(machine.index) }
     }
 
-    /// Restarts some nodes of a region, or else all of them, on their saved disks and without the check that a server makes at its start.
+    /// Restarts the given nodes of a region, or all of them, on their saved disks. This skips the check that a server
+    /// makes at startup.
     package func putBack(_ region: Int, nodes: [Int]? = nil) throws(Violation) {
         let world = self.worlds[region]
         for machine in world.members where nodes?.contains(machine.index) ?? true {

@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Mistakes made on purpose between regions.
+/// Injected bugs in the links between regions.
 extension LinkedRegions {
     private var bug: PlantedBug? { self.clusters[0].world.options.plantedBug }
 

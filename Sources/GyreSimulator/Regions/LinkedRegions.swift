@@ -6,7 +6,8 @@ import GyreNode
 import GyreWire
 import NIOCore
 
-/// Simulated clusters that go through time together, with connections between them as TCP gives them: 50 ms each way, and in order.
+/// Simulated clusters that share one virtual clock. The connections between them deliver in order, like TCP, with a
+/// latency of 50 ms each way.
 package final class LinkedRegions {
     /// The regions' names.
     package static let names = ["eu", "us", "ap"]
@@ -14,9 +15,9 @@ package final class LinkedRegions {
     /// One direction of a connection.
     final class Way {
         let (number, region, node, incarnation): (UInt64, Int, Int, UInt64)
-        /// Where it comes from.
+        /// The sending region.
         let source: Int
-        /// Nil for its end.
+        /// The frames in flight. A nil message closes the connection.
         var frames = CircularBuffer<(due: Instant, message: PeerMessage?)>()
         var stalledUntil = Instant.start
         var isOver = false
@@ -28,9 +29,9 @@ package final class LinkedRegions {
         }
     }
 
-    /// By region, followed by the copies that were started.
+    /// The cluster of each region, followed by any copies that were started.
     package private(set) var clusters: [RedisCluster] = []
-    /// The bytes of all frames with records.
+    /// The total size of all frames that carried records.
     package private(set) var recordBytes = 0
     /// How often an executor was asked to replay a journal or to join siblings.
     package private(set) var replayCount = 0
@@ -45,11 +46,11 @@ package final class LinkedRegions {
         for world in worlds { try world.boot() }
         self.now = worlds.map(\.queue.now).max() ?? .start
         for world in worlds { self.attach(world) }
-        // A node grants no locks until those of an earlier life have run out.
+        // A node grants no locks until those of its previous incarnation have expired.
         try self.wait(.seconds(4))
     }
 
-    /// Regions with so many nodes each, not linked yet, and without faults but those that are asked for.
+    /// Creates unlinked regions with the given node counts. They have only the faults that a test injects.
     package convenience init(
         nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names,
         format: FormatVersion = .newest, limits: CollectionLimits = .large, postponedMax: Int? = nil,
@@ -93,7 +94,7 @@ package final class LinkedRegions {
         return try self.ask(change.request, in: asked)
     }
 
-    /// Asks the first node of a region that runs.
+    /// Sends a request to the first running node of a region.
     package func ask(_ request: ClientRequest, in region: Int, timeout: TimeSpan = .seconds(60)) throws(Violation)
         -> ClientResponse
     {
@@ -103,7 +104,7 @@ package final class LinkedRegions {
         return response ?? .failed(.timeout)
     }
 
-    /// The same with Redis commands, as `RedisCluster.ask`.
+    /// Sends Redis commands to the first running node of a region, like `RedisCluster.ask`.
     @discardableResult
     package func ask(_ commands: [String], in region: Int) throws(Violation) -> String {
         guard let client = self.worlds[region].witness?.incarnation?.redis?.connect() else { return "" }
@@ -113,7 +114,7 @@ package final class LinkedRegions {
         return client.take()
     }
 
-    /// What the first node of a region says of its links.
+    /// The link statistics of the first running node of a region.
     package func links(of region: Int) -> [LinkFigures] {
         self.worlds[region].witness?.incarnation?.node.linkFigures ?? []
     }
@@ -123,7 +124,8 @@ package final class LinkedRegions {
         self.worlds[region].members.compactMap(\.incarnation).map { $0.node.regionAwaitedForReadiness }
     }
 
-    /// Lets nothing pass from a region to the others, and unless `isOneWay` nothing back; nil mends all.
+    /// Blocks messages from a region to the others and, unless `isOneWay`, in the opposite direction too. Nil restores
+    /// all links.
     package func cut(_ region: Int?, isOneWay: Bool = false) {
         self.cuts = Set(
             self.clusters.indices.flatMap { other in
@@ -131,12 +133,12 @@ package final class LinkedRegions {
             })
     }
 
-    /// Holds back all that is sent over the present connections, as when a machine loses power.
+    /// Stalls all current connections for `span`, as happens when a machine loses power.
     package func stallConnections(for span: TimeSpan) {
         for way in self.ways { way.stalledUntil = self.now.advanced(by: span) }
     }
 
-    /// Lets time pass.
+    /// Runs all regions for up to `span`, or until `isDone` is true.
     package func wait(_ span: TimeSpan, until isDone: () -> Bool = { false }) throws(Violation) {
         let (end, worlds) = (self.now.advanced(by: span), self.worlds)
         while self.now < end, !isDone() {
@@ -224,7 +226,7 @@ package final class LinkedRegions {
 }
 
 extension PeerMessage {
-    /// The batch that it carries to another region, if any.
+    /// The batch of records that the message carries to another region, if any.
     var recordsForRegion: (tag: UInt64, records: [NamedRecord])? {
         switch self {
         case .region(.records(let tag, let records)), .region(.changes(let tag, let records, _)): (tag, records)

@@ -5,9 +5,10 @@ import GyreNode
 import GyreStorage
 import NIOCore
 
-/// One seed with several regions: all faults inside each, and links that are cut, slow, one-way or reset.
+/// Runs one seed with several regions. Each region has its own faults, and the links between them can be cut, slow,
+/// one-way or reset.
 final class RegionRun {
-    /// What one region's world is made of.
+    /// The inputs for creating one region's world.
     private struct Draft {
         let options: SimulationOptions
         var plan: SimulationPlan
@@ -19,7 +20,7 @@ final class RegionRun {
     private let workload: RegionWorkload
     private let mirrors: [FeedMirror]
     private var random: SeededRandom
-    /// By key, what the tombstones covered that rounds have dropped.
+    /// For each key, the writes covered by tombstones that have been collected.
     private var dropped: [ObjectName: VersionVector] = [:]
     private var violation: Violation?
 
@@ -48,10 +49,10 @@ final class RegionRun {
     private static func draft(_ region: Int, _ all: SimulationOptions, _ random: inout SeededRandom) -> Draft {
         var options = all
         (options.seed, options.nodes) = (random.next(), all.nodes ?? [1, 3, 3, 4, 5][Int(random.below(5))])
-        // In a calm region nothing makes the nodes compare, so the log alone has to be right.
+        // Some regions get no faults. Nothing triggers a comparison there, so the change log alone must be correct.
         let families = all.faults.subtracting([.upgrade]).sorted()
         options.faults = random.chance(1, in: 3) ? [] : Set(families.filter { _ in random.chance(2, in: 3) })
-        // That bug needs a whole round while one connection stands still.
+        // This bug needs a whole collection round to finish while one connection is stalled.
         if all.plantedBug == .linkWithoutMarker { options.faults = [] }
         if options.nodes ?? 0 < 3 { options.faults.subtract([.membership, .replicas]) }
         var plan = SimulationPlan(options: options, random: &random)
@@ -67,7 +68,7 @@ final class RegionRun {
         (plan.deletion.countLeast, plan.deletion.countMax, plan.deletion.expiryDelay) = (32, 256, .seconds(2))
         (plan.regions.name, plan.regions.pacedBytes) = (LinkedRegions.names[region], 512)
         if random.chance(1, in: 3), all.plantedBug != .passMissingRecord { plan.regions.logBytesMax = 300 }
-        // A small outbox leaves records to comparisons after a few failures.
+        // With a small outbox, comparisons must deliver the records after a few failures.
         var outboxRandom = SeededRandom(seed: options.seed).split("outbox")
         if outboxRandom.chance(1, in: 3), all.plantedBug == nil { plan.regions.postponedMax = 4 }
         if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
@@ -153,7 +154,7 @@ final class RegionRun {
         }
     }
 
-    /// INV 29: what a dropped tombstone covered is on no disk of any region, and comes to none.
+    /// INV 29: once a tombstone is collected, no disk in any region has or receives a write that it covered.
     private func check(_ request: StorageRequest, _ outcome: StorageOutcome, at node: Int, in world: SimWorld) {
         func refuse(_ siblings: Siblings, of name: ObjectName, _ place: String) {
             guard
@@ -189,9 +190,10 @@ final class RegionRun {
         for region in self.worlds.indices where regions.removals(in: region).contains(where: { $0 != nil }) {
             throw Violation("copies", "region \(LinkedRegions.names[region]) unlinked itself for no reason")
         }
-        // Forced leaves can leave fewer nodes than W. Such a region takes no write, from clients or from others.
+        // Forced leaves can shrink a region below W nodes. It then accepts no writes, from clients or from other
+        // regions.
         guard self.worlds.allSatisfy({ $0.members.count >= $0.plan.writes(at: $0.replicas) }) else { return }
-        // No comparison has run but those that the nodes found due.
+        // So far, the only comparisons are those that the nodes themselves considered necessary.
         guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
             throw Violation(
                 "INV 28",
@@ -213,7 +215,7 @@ final class RegionRun {
         try self.expect("INV 30", regions) {
             self.mirrors.lazy.compactMap(\.firstStale).first
         }
-        // A date of the future keeps its tombstone.
+        // A tombstone with a timestamp in the future is not collected.
         guard !self.worlds.contains(where: { $0.plan.faults.contains(.clock) }) else { return }
         try self.expect("INV 29", regions) {
             self.worlds.lazy.compactMap { world in world.storedNames.first { world.joined($0).isDroppable } }.first.map
@@ -227,7 +229,7 @@ final class RegionRun {
         // Simulated clients may write to all N owners.
         let hasAllOwners = self.worlds.allSatisfy { $0.members.count >= $0.replicas }
         guard random.chance(1, in: 2), self.options.plantedBug == nil, hasAllOwners, isUpgraded else { return }
-        // A region that is put back holds values whose tombstones were dropped.
+        // A restored region contains values whose tombstones were collected.
         for world in self.worlds { world.onWritten = nil }
         var trial = CopyTrial(regions, random: random)
         try trial.run()

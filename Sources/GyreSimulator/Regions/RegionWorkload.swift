@@ -6,9 +6,9 @@ import GyreRedis
 import GyreStorage
 import NIOCore
 
-/// Clients in all regions, and what every region has to show of their writes (INV 28).
+/// Clients in all regions, and the checks that every region reflects their writes (INV 28).
 final class RegionWorkload {
-    /// What is known of a member or key that is written once.
+    /// The known state of a member or key that is written only once.
     private enum Fate { case unknown, there, gone }
 
     private var random: SeededRandom
@@ -30,13 +30,13 @@ final class RegionWorkload {
         try? ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "o\(number)"))
     }
 
-    /// One of the last that are there, as a rule.
+    /// Draws an existing item, usually one of the two newest.
     private func draw(_ fates: [Int: Fate]) -> Int? {
         fates.filter { $0.value == .there }.keys.sorted().suffix(self.random.chance(3, in: 4) ? 2 : .max).randomElement(
             using: &self.random)
     }
 
-    /// Begins one request.
+    /// Sends one random request.
     func act(at host: SimRedisHost) {
         func send(_ commands: String..., then: @escaping (Reply) -> Void) {
             host.connect().send(commands) { if let reply = $0.last, !reply.isErrorReply { then(reply) } }
@@ -103,7 +103,7 @@ final class RegionWorkload {
         }
     }
 
-    /// Checks the disks of a region together; an owner that is behind is the region's own matter.
+    /// Checks the merged contents of a region's disks. A lagging owner within the region is not a violation here.
     func check(_ world: SimWorld) throws(Violation) {
         let now = world.witness?.incarnation?.redis?.clusterTime ?? WallTime(milliseconds: 0)
         func shown(_ key: String) -> Version? {
@@ -147,12 +147,12 @@ final class RegionWorkload {
 }
 
 extension SimWorld {
-    /// What all disks of the members have of an object, hints included.
+    /// The merge of all members' records and hints for an object.
     func joined(_ name: ObjectName) -> Siblings {
         self.members.flatMap { $0.disk.knowledge(name) }.reduce(into: Siblings()) { $0.merge($1) }
     }
 
-    /// The objects on these disks, sorted.
+    /// The names of all objects on the members' disks, sorted.
     var storedNames: [ObjectName] { Set(self.members.flatMap(\.disk.engine.allPlaces).map(\.name)).sorted() }
 }
 

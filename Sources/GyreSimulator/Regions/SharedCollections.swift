@@ -11,10 +11,10 @@ final class SharedCollections {
     private var random: SeededRandom
     private let expires: Bool
     private var number = 0
-    /// By field of the hash `shared`, the increments that were acknowledged and those that were sent.
+    /// The number of acknowledged increments of each counter field in the hash `shared`. `sent` counts all attempts.
     private var acknowledged = [0, 0, 0]
     private var sent = [0, 0, 0]
-    /// The fields that are written once, as far as their state is known.
+    /// The write-once fields that are known to be present. `removed` has those known to be removed.
     private var present: Set<Int> = []
     private var removed: Set<Int> = []
 
@@ -45,7 +45,7 @@ final class SharedCollections {
         }
     }
 
-    /// A command on the key `contested`, of which only the convergence is checked.
+    /// Draws a command on the key `contested`. That key is checked only for convergence.
     private func conflictingCommand(on member: String) -> String {
         switch self.random.below(24) {
         case 0: "DEL contested"
@@ -59,7 +59,7 @@ final class SharedCollections {
         }
     }
 
-    /// Checks the collections that a region shows under the names of their keys.
+    /// Checks a region's collections. `shown` returns the collection stored under a key.
     func check(in region: String, shown: (String) -> Collection?) throws(Violation) {
         let hash = shown("shared")
         func value(_ field: String) -> ByteBuffer? { hash?.value(of: ByteBuffer(string: field), at: 0) }

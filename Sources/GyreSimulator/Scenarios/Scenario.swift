@@ -1,10 +1,10 @@
 import GyreBase
 
-/// Why a scenario cannot be read: its line, counted from 1, and what is wrong there, for people.
+/// A syntax error in a scenario, with its line number and a human-readable reason.
 package struct ScenarioError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The line, counted from 1.
     package let line: Int
-    /// What is wrong, and what would be right.
+    /// A description of the error and of the expected syntax.
     package let reason: String
 
     init(_ line: Int, _ reason: String) {
@@ -12,11 +12,11 @@ package struct ScenarioError: Error, Hashable, Sendable, CustomStringConvertible
         self.reason = reason
     }
 
-    /// As a compiler would say it.
+    /// The error in the style of a compiler message.
     package var description: String { "line \(self.line): \(self.reason)" }
 }
 
-/// A story as text: one cluster, one step a line, and behind `->` what the step must print.
+/// A scripted simulation of one cluster. Each line is one step, followed by `->` and the expected output.
 ///
 /// Pure value; safe from any thread.
 ///
@@ -71,32 +71,32 @@ package struct ScenarioError: Error, Hashable, Sendable, CustomStringConvertible
 /// - `by=ann,bob` (`put` with `times=`): The writers take turns.
 /// - `reading` (`put` with `times=`): All writers read the key before each round.
 package struct Scenario: Sendable {
-    /// The longest text that is read, in bytes.
+    /// The maximum size of the text, in bytes.
     package static let bytesMax = 64 << 10
-    /// The most lines, empty ones and comments included.
+    /// The maximum number of lines, including empty lines and comments.
     package static let linesMax = 200
-    /// The most keys of all steps together.
+    /// The maximum number of distinct keys in a scenario.
     package static let keysMax = 1_000
-    /// How often a put may be repeated at most.
+    /// The maximum number of repetitions of a put.
     package static let timesMax = 1_000
-    /// How much virtual time one line may let pass, in seconds.
+    /// The maximum virtual time that one line may advance, in seconds.
     package static let secondsMax: Int64 = 3_600
 
     /// One line of the text.
     struct Line: Sendable {
-        /// What stands before `->`, with the spaces that lead to it.
+        /// The text before `->`, including trailing spaces.
         let text: String
-        /// What stands behind `->`.
+        /// The expected output, which follows `->`.
         let expected: String?
-        /// What is to be done; nil for empty lines, comments and the first line.
+        /// The step to perform. Nil for empty lines, comments and the first line.
         let step: ScenarioStep?
     }
 
-    /// Decides what the text leaves open: identities, latencies, who answers first.
+    /// Determines everything that the text does not specify, such as identities, latencies and the order of replies.
     let seed: UInt64
     /// The names of the nodes.
     let nodes: [String]
-    /// The cluster, without faults and clients of its own.
+    /// The cluster's configuration, which has no random faults or clients.
     let plan: SimulationPlan
     /// All keys, sorted.
     let keys: [String]
@@ -106,13 +106,13 @@ package struct Scenario: Sendable {
 
 /// A put or a delete of a scenario.
 struct ScenarioWrite: Sendable {
-    /// What a writer says it has seen.
+    /// The causal context that a writer sends.
     enum Stance: Sendable {
-        /// What the answer to its last operation on the key said.
+        /// The context from the writer's last response for the key.
         case remembered
-        /// Whatever is there.
+        /// No context. The write replaces whatever the coordinator has stored.
         case overwrite
-        /// Nothing.
+        /// No context. The write replaces nothing.
         case blind
     }
 
@@ -120,83 +120,83 @@ struct ScenarioWrite: Sendable {
     var key: String
     /// The value; nil for a delete.
     var value: String?
-    /// The node asked, by index.
+    /// The index of the node that receives the request.
     var node: Int
-    /// W; nil for the standard.
+    /// W, or nil for the default.
     var writes: UInt8?
     /// Whether only primaries count.
     var isStrict = false
-    /// What the writer has seen.
+    /// The causal context to send.
     var stance = Stance.remembered
     /// Whether all writers read the key before each round of writes.
     var isReading = false
-    /// Who writes, in turn.
+    /// The names of the writers, who take turns.
     var writers = [ScenarioStep.someone]
-    /// How often.
+    /// The number of repetitions.
     var times = 1
 
     /// The key of a repetition, counted from 1.
     func key(_ time: Int) -> String { ScenarioWrite.key(self.key, time) }
 
-    /// `pattern` with the number of a repetition in the place of `#`.
+    /// Replaces each `#` in `pattern` with the repetition number.
     static func key(_ pattern: String, _ time: Int) -> String {
         pattern.split(separator: "#", omittingEmptySubsequences: false).joined(separator: String(time))
     }
 }
 
-/// What one line of a scenario asks for. Nodes are indices, keys are written out.
+/// The action of one scenario line. Nodes are given by index, and keys by name.
 enum ScenarioStep: Sendable {
-    /// Who reads and writes when no name is given.
+    /// The default name of a reader or writer.
     static let someone = "someone"
 
     case write(ScenarioWrite)
     case get(key: String, node: Int, reads: UInt8?, isStrict: Bool, reader: String)
     case kill([Int], losingPower: Bool)
     case start([Int])
-    /// The nodes named stay together and lose all others.
+    /// Disconnects these nodes from all others, but not from each other.
     case cut([Int])
     case mend
-    /// The wall clock of a node jumps, back where the time is negative.
+    /// Moves a node's wall clock. A negative span moves it backward.
     case clock(Int, by: TimeSpan)
-    /// The disk is lost; the node is down.
+    /// Destroys a node's disk, which leaves the node down.
     case wipe(Int)
-    /// The same, and the machine gets a new disk that says nothing of who it was.
+    /// Like `wipe`, and the new disk has no record of the node's identity.
     case blank(Int)
-    /// The disk is copied; the copy takes the place of the disk, and the node is down.
+    /// `copy` saves a copy of the disk. `putBack` stops the node and replaces the disk with that copy.
     case copy(Int)
     case putBack(Int)
-    /// A bit of the record turns over.
+    /// Flips one bit of a record.
     case rot(key: String, node: Int)
-    /// The record is gone and nothing says so.
+    /// Silently removes a record.
     case lose(key: String, node: Int)
     case run(TimeSpan)
     case hints
     case held(key: String)
-    /// All keys when nil.
+    /// Compares the replicas of a key, or of all keys if it is nil.
     case equal(key: String?)
     case repair(node: Int)
     case progress(node: Int)
     case trees(node: Int)
     case counter(name: String, node: Int)
     case events
-    /// Heal everything and check every promise.
+    /// Ends all faults and checks every invariant.
     case converge
-    /// A machine that was never started joins; or is started to wait for a place.
+    /// Starts a spare machine. It joins the cluster or, if `isHeld`, waits to replace another node.
     case join(Int, isHeld: Bool)
-    /// An operator asks a node that another one, or itself, leaves.
+    /// An operator tells a node to leave, through the node `via`.
     case leave(Int, via: Int)
-    /// An operator asks a node to ban one that is dead.
+    /// An operator removes a dead node, through the node `via`.
     case remove(Int, via: Int)
-    /// An operator gives the place of one node to another.
+    /// An operator replaces one node with another.
     case replace(Int, with: Int)
-    /// Takes note of what was written until now, for the next `clear`.
+    /// Records which writes have been made so far, for the next `clear`.
     case moment(via: Int)
-    /// Deletes what the bucket held at that moment, or else now.
+    /// Deletes the writes up to the recorded moment, or all writes if there is none.
     case clear(via: Int)
-    /// Who owns ranges, as a node sees it.
+    /// Shows the ring's owners as one node sees them.
     case ring(at: Int)
 
-    /// The key or the keys that the step speaks of.
+    /// The keys that the step uses.
     var keys: [String] {
         switch self {
         case .write(let write): write.key.contains("#") ? (1...write.times).map { write.key($0) } : [write.key]

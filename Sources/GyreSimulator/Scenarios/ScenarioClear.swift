@@ -4,7 +4,7 @@ import GyreMessages
 
 /// Clearing the bucket of a scenario.
 extension ScenarioStage {
-    /// Asks a node what was written until now.
+    /// Asks a node for a `Moment`, which identifies the writes made so far.
     mutating func fixMoment(at node: Int) throws(Violation) -> String? {
         let answer = try self.answer(.admin(.moment(after: nil)), kind: .clear, key: 0, node: node)
         guard case .moment(let moment) = answer else { return ScenarioText.answer(answer, isWrite: false) }
@@ -12,7 +12,7 @@ extension ScenarioStage {
         return nil
     }
 
-    /// Deletes page after page, all through one node.
+    /// Clears the bucket page by page through one node.
     mutating func clear(at node: Int) throws(Violation) -> String? {
         if self.moment == nil, let failure = try self.fixMoment(at: node) { return failure }
         guard let moment = self.moment, let bucket = self.world.workload.names.first?.bucket else { return nil }

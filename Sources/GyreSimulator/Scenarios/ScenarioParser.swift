@@ -1,9 +1,9 @@
 import GyreBase
 
 extension Scenario {
-    /// Reads a scenario.
+    /// Parses a scenario.
     ///
-    /// - Throws: `ScenarioError` with the first line that makes no sense or passes a limit.
+    /// - Throws: `ScenarioError` for the first line that is invalid or exceeds a limit.
     package init(parsing text: String) throws(ScenarioError) {
         guard text.utf8.count <= Self.bytesMax else {
             throw ScenarioError(1, "the scenario is longer than \(Self.bytesMax) bytes")
@@ -42,12 +42,12 @@ extension Scenario {
         self.seed = head.seed
         self.nodes = head.nodes
         self.plan = head.plan
-        // A request that concerns no key is booked under the first one.
+        // Requests without a key are recorded under the first key, so there must be one.
         self.keys = keys.isEmpty ? ["none"] : keys.sorted()
         self.lines = lines
     }
 
-    /// What stands before the arrow of a line, and what behind it.
+    /// Splits a line into the text before and after `->`.
     private static func halves(of row: String) -> (String, String?) {
         guard !row.hasPrefix("#"), let arrow = row.firstRange(of: "->") else { return (row, nil) }
         let rest = row[arrow.upperBound...].drop { $0 == " " }
@@ -72,7 +72,7 @@ private struct ScenarioHead {
         for word in words.dropFirst() {
             let parts = word.split(separator: "=", maxSplits: 1).map(String.init)
             if parts.count == 1 {
-                // A plus sign says that the machine is not started yet; such ones come last.
+                // A plus sign marks a machine that starts later. These machines must be listed last.
                 let isSpare = word.hasPrefix("+")
                 let name = isSpare ? String(word.dropFirst()) : word
                 guard !self.nodes.contains(name) else { throw ScenarioError(line, "two nodes are named \(name)") }
@@ -123,7 +123,7 @@ private struct ScenarioHead {
     }
 }
 
-/// The words of one line, from which the verb takes what it needs.
+/// The words of one line, which are consumed as its command is parsed.
 struct ScenarioWords {
     private var words: [String]
     private var settings: [(name: String, text: String)] = []
@@ -140,7 +140,7 @@ struct ScenarioWords {
         }
     }
 
-    /// The step; nothing may be left over.
+    /// Parses the step. Any unused word is an error.
     mutating func step() throws(ScenarioError) -> ScenarioStep {
         let verb = try self.word("a command")
         let step = try self.step(verb)
@@ -270,7 +270,7 @@ struct ScenarioWords {
         return found
     }
 
-    /// A time such as `500ms`, `30s` or `10m`, up to the limit of one line.
+    /// Parses a duration such as `500ms`, `30s` or `10m`, up to `Scenario.secondsMax`.
     static func span(_ text: String, _ line: Int) throws(ScenarioError) -> TimeSpan {
         let units: [(suffix: String, milliseconds: Int64)] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)]
         for unit in units where text.hasSuffix(unit.suffix) {

@@ -6,7 +6,7 @@ import GyreRing
 
 /// Steps of a scenario that change the members.
 extension ScenarioStage {
-    /// A machine is started for the first time.
+    /// Starts a spare machine for the first time.
     func join(_ node: Int, isHeld: Bool) throws(Violation) -> String? {
         let machine = self.world.nodes[node]
         guard machine.role == .spare else { return "it was started before" }
@@ -16,7 +16,7 @@ extension ScenarioStage {
         return nil
     }
 
-    /// A dead node is banned. Its disk goes with it, and one disk a scenario may.
+    /// Removes a dead node. This destroys its disk, which a scenario may do only once.
     func remove(_ node: Int, at asked: Int) throws(Violation) -> String? {
         let machine = self.world.nodes[node]
         guard machine.incarnation == nil else {
@@ -29,7 +29,7 @@ extension ScenarioStage {
         return try self.operate(.remove(id, isForced: false), at: asked)
     }
 
-    /// A new node takes the place of one that is dead, or that hands over and goes.
+    /// Replaces a node with a new one. A dead node is removed, and a running node hands over its data and leaves.
     func replace(_ old: Int, with new: Int) throws(Violation) -> String? {
         let machine = self.world.nodes[old]
         let id = machine.id
@@ -45,12 +45,12 @@ extension ScenarioStage {
         return taken == second ? taken : "\(taken ?? "no answer"); \(second ?? "no answer")"
     }
 
-    /// Asks a node as an operator would.
+    /// Sends an operator's ring request to a node.
     func operate(_ request: RingRequest, at node: Int) throws(Violation) -> String? {
         ScenarioText.answer(try self.answer(.admin(.ring(request)), kind: .get, key: 0, node: node), isWrite: false)
     }
 
-    /// Who owns ranges, and whom a change waits for.
+    /// Describes the ring's owners, and the nodes that a pending change is waiting for.
     func ring(at node: Int) -> String {
         guard let incarnation = self.world.nodes[node].incarnation else { return "down" }
         let state = incarnation.node.ringState

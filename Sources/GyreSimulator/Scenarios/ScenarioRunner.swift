@@ -5,48 +5,48 @@ import GyreNode
 import GyreStorage
 import NIOCore
 
-/// How a scenario came out.
+/// The result of running a scenario.
 package struct ScenarioOutcome: Hashable, Sendable {
-    /// A line that did not come out as written.
+    /// A line whose output differs from the expected output.
     package struct Difference: Hashable, Sendable, CustomStringConvertible {
         /// The line, counted from 1.
         package let line: Int
-        /// The line as the text has it.
+        /// The line as written in the scenario.
         package let expected: String
-        /// The line as it came out.
+        /// The line with the actual output.
         package let actual: String
 
-        /// Three lines for people.
+        /// A three-line report for display.
         package var description: String {
             "line \(self.line)\n  expected: \(self.expected)\n  actual:   \(self.actual)"
         }
     }
 
-    /// The whole text, with what came out behind each arrow.
+    /// The whole scenario, with the actual output after each arrow.
     package let text: String
     /// The first line that differs from what was written; nil when none does.
     package let difference: Difference?
-    /// The promise that was broken on the way, which ends the scenario; nil when all were kept.
+    /// The invariant violation that ended the scenario, if any.
     package let violation: Violation?
 }
 
-/// What a world tells a scenario.
+/// The observations that a world records for scenarios and tests.
 struct Told {
-    /// By operation: what the client was answered.
+    /// The response to each client operation.
     var answers: [Int: ClientResponse] = [:]
-    /// What nodes reported about their disks, each once, in order.
+    /// The disk events that nodes reported, in order and without duplicates.
     var events: [(node: Int, event: NodeEvent)] = []
-    /// What nodes were asked for Redis clients, and have sent each other for them.
+    /// The requests that the Redis layers sent to their nodes. `published` has the messages between Redis layers.
     var requests: [(at: Instant, request: ClientRequest)] = []
     var published: [(node: Int, channel: ByteBuffer, message: ByteBuffer)] = []
-    /// What nodes reported about clocks.
+    /// The clock events that nodes reported.
     var clockEvents: [(node: Int, event: NodeEvent)] = []
-    /// The bytes of all frames that have reached a node.
+    /// The total size of all frames that nodes have received.
     var peerBytes = 0
-    /// Hears what any disk writes.
+    /// Called for every write to any disk.
     var onStaged: ((StorageRequest, StorageOutcome) -> Void)?
 
-    /// A node reports something.
+    /// Records an event that a node reported.
     mutating func onEvent(_ event: NodeEvent, of index: Int) {
         switch event {
         case .corruptRecord, .healed, .refilled:
@@ -63,12 +63,12 @@ struct Told {
     }
 }
 
-/// Plays a scenario in a world of its own, in virtual time. Equal texts come out equal, always.
+/// Runs a scenario in its own world, in virtual time. The same text always gives the same result.
 package enum ScenarioRunner {
-    /// Where arrows stand that the text does not have yet.
+    /// The column at which new arrows are inserted.
     private static let column = 44
 
-    /// Plays all lines, or those up to the first broken promise.
+    /// Runs all lines, or stops at the first invariant violation.
     package static func run(_ scenario: Scenario) -> ScenarioOutcome {
         var stage = ScenarioStage(scenario)
         var violation: Violation?
@@ -109,15 +109,14 @@ package enum ScenarioRunner {
 
 /// The world of one scenario, and what its readers and writers remember.
 struct ScenarioStage {
-    /// The cluster.
     let world: SimWorld
     let scenario: Scenario
     private let keys: [String: Int]
-    /// By reader or writer, and by key: the context of the last answer.
+    /// The context of each client's last response, by client name and key.
     private var contexts: [String: [Int: VersionVector]] = [:]
     private var writes: UInt64 = 0
     private var repairID: UInt64 = 0
-    /// What was written when a step asked for that.
+    /// The result of the last `moment` step, which the next `clear` uses.
     var moment: Moment?
 
     init(_ scenario: Scenario) {
@@ -133,7 +132,7 @@ struct ScenarioStage {
         self.keys = Dictionary(uniqueKeysWithValues: zip(scenario.keys, scenario.keys.indices))
     }
 
-    /// Does one step; returns what it prints, nil for nothing.
+    /// Performs one step, and returns its output, if any.
     mutating func play(_ step: ScenarioStep) throws(Violation) -> String? {
         switch step {
         case .write(let write): return try self.write(write)
@@ -196,12 +195,13 @@ struct ScenarioStage {
         return ScenarioText.answer(answer, isWrite: false)
     }
 
-    /// One disk a scenario, because two lost copies are more than W = 2 promises to bear.
+    /// Whether this node's disk may be damaged. Only one may be, because W = 2 does not guarantee to survive two lost
+    /// copies.
     private func mayLose(_ node: Int) -> Bool { self.world.victim == nil || self.world.victim == node }
 
     /// The index of a key in the world.
     func index(_ key: String) -> Int { self.keys[key] ?? 0 }
-    /// The object of a key.
+    /// The object name of a key.
     func name(_ key: String) -> ObjectName { self.world.workload.names[self.index(key)] }
 
     private func cut(_ group: [Int]) {
@@ -216,7 +216,7 @@ struct ScenarioStage {
 
     // MARK: - Clients
 
-    /// Asks once and waits for the answer; nil when none comes.
+    /// Sends a request once and waits for the response. Returns nil if none arrives.
     func answer(
         _ request: ClientRequest, kind: ClientOperation.Kind, key: Int, node: Int
     ) throws(Violation) -> ClientResponse? {
@@ -290,7 +290,7 @@ struct ScenarioStage {
             let request = DeleteRequest(id: id, name: name, seen: seen, writes: writes, primaryWrites: primaries)
             return try self.answer(.delete(request), kind: .delete, key: key, node: write.node)
         }
-        // The checkers know a write by the number that its value begins with.
+        // The checkers identify a write by the number at the start of its value.
         var value = ByteBuffer(integer: self.writes)
         value.writeString(text)
         let request = PutRequest(

@@ -6,14 +6,14 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// What happened, in words.
+/// Formats the output of scenario steps.
 enum ScenarioText {
-    /// The most values that are written out.
+    /// The maximum number of sibling values that are printed.
     static let valuesShownMax = 6
-    /// Why a second disk may not be damaged.
+    /// The output of a step that tries to damage a second disk.
     static let oneDisk = "refused: only one disk of a scenario may be damaged"
 
-    /// An answer to a client; nil when none came.
+    /// Formats a response to a client. `response` is nil if none arrived.
     static func answer(_ response: ClientResponse?, isWrite: Bool) -> String {
         switch response {
         case .stored(_, let acks, let needed): return "stored on \(acks), needed \(needed)"
@@ -34,7 +34,7 @@ enum ScenarioText {
         }
     }
 
-    /// The values of a record, sorted, or how many there are.
+    /// The sorted values of a record, or only their count if there are too many.
     static func values(_ siblings: Siblings) -> String {
         guard siblings.versions.count <= Self.valuesShownMax else { return "\(siblings.versions.count) siblings" }
         let texts = siblings.versions.map { version in
@@ -67,9 +67,9 @@ enum ScenarioText {
     }
 }
 
-/// Looking at the world from outside, which changes nothing.
+/// Steps that inspect the world without changing it.
 extension ScenarioStage {
-    /// What a step that only looks prints.
+    /// Returns the output of an inspection step.
     func look(_ step: ScenarioStep) -> String? {
         let machines = self.world.nodes
         switch step {
@@ -117,7 +117,7 @@ extension ScenarioStage {
         return texts.isEmpty ? "none" : texts.joined(separator: ", ")
     }
 
-    /// The owners of a key in preference order, as the first node sees them that is up.
+    /// The owners of a key in preference order, according to the first running node.
     private func owners(of key: String) -> [Int] {
         guard let observer = self.world.nodes.first(where: { $0.incarnation != nil }) else { return [] }
         return self.world.owners(of: self.name(key), at: observer.index)

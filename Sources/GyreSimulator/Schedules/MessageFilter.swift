@@ -51,7 +51,7 @@ enum MessageKind: String, CaseIterable, Sendable {
     }
 }
 
-/// What happens to some kinds of messages on some links.
+/// A rule that holds, drops or passes certain kinds of messages on certain links.
 struct MessageRule: Sendable {
     enum Action: Sendable {
         case hold
@@ -87,7 +87,7 @@ struct MessageFilter {
         let receiverIncarnation: UInt64
     }
 
-    /// Further messages are lost instead of held.
+    /// The maximum number of held messages. Further ones are dropped.
     static let delayedMax = 4_096
 
     /// The indices of the machines, in the order of `Schedule.nodeNames`.

@@ -26,7 +26,7 @@ final class KeyTrace {
     private unowned let world: SimWorld
     private let key: String
     private let write: (String) -> Void
-    /// An answer does not name its key, so it is recognized by the tag or the transaction of its question.
+    /// A reply does not name its key, so it is matched to its request by tag or transaction ID.
     private var tags: Set<Tag> = []
     private var transactions: Set<TransactionID> = []
 

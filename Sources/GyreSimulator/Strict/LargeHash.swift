@@ -19,7 +19,7 @@ final class LargeHash {
     static let limits = CollectionLimits(largeAboveBytes: 512, bytesMax: 1 << 20)
     private static let key = "large"
     private static let interval = TimeSpan.milliseconds(60)
-    /// So many fields are kept. The first half of them are never removed, so trimming has to copy them again and again.
+    /// The number of fields to keep. The first half are never removed, so trimming has to copy them repeatedly.
     private static let fieldsKept = 16
     private static let value = String(repeating: "v", count: 40)
 

@@ -16,7 +16,8 @@ final class Leases {
     private var requestCount = 0
     private var nextAt = Instant.start
 
-    /// Returns nil for a run without leases. They require correct clocks, and nodes that all probe each other's.
+    /// Returns nil for a run without leases. Leases require correct clocks, and nodes that all probe each other's
+    /// clocks.
     init?(_ world: SimWorld) {
         guard world.options.seed % 3 == 0, world.options.plantedBug == nil, world.options.faults.contains(.pause),
             !world.plan.faults.contains(.clock), world.plan.format >= .openPromises

@@ -34,7 +34,7 @@ final class PipelineOrder {
     private struct Write {
         let form: Form
         let key: String
-        /// It keeps the replies that have arrived, even if its node stops before the pipeline has ended.
+        /// The connection retains the replies that have arrived, even if its node stops before the pipeline ends.
         let connection: SimConnection
         let replyIndex: Int
 
@@ -55,7 +55,7 @@ final class PipelineOrder {
 
     private static let pipelinesMax = 400
     private static let interval = TimeSpan.milliseconds(250)
-    /// How often a reader looks for a key. Its pauses double, from a quarter of a millisecond to half a second.
+    /// The maximum number of times that a reader polls for a key. The interval doubles from 0.25 ms to half a second.
     private static let pollsMax = 13
 
     private unowned let world: SimWorld

@@ -10,7 +10,7 @@ extension SimWorld {
     private static let strictnessMax = TimeSpan.seconds(120)
     /// How long a node may take to answer a command when there are no faults.
     private static let replyMax = TimeSpan.seconds(30)
-    /// A node grants no locks until those of its previous life have run out.
+    /// A node grants no locks until those of its previous incarnation have expired.
     static let lockDelay = TimeSpan.seconds(4)
     /// How long after a partition a node may still notice that a connection is broken.
     private static let aftermath = TimeSpan.seconds(10)
@@ -29,7 +29,7 @@ extension SimWorld {
         clients.pipelineOrder = pipelineOrder
         clients.leases = Leases(self)
         if self.plan.collectionLimits == LargeHash.limits { clients.largeHash = LargeHash(self) }
-        // An injected bug is to be caught by the history.
+        // With an injected bug, the history check must be the one that catches it.
         clients.usesBitmap = self.options.seed % 3 == 2 && self.options.plantedBug == nil
 
         // The first second has no faults, so that every run has acknowledged writes to lose.
@@ -38,7 +38,7 @@ extension SimWorld {
         clients.expectsSuccess = self.plan.faults.isEmpty
         try self.serve(clients, for: .seconds(Int64(self.options.virtualSeconds)), hasFaults: true)
         try self.heal()
-        // These requests meet the repairs, the restarted nodes and the writes that were left unfinished.
+        // These requests overlap with repairs, node restarts and unfinished writes.
         try self.serve(clients, for: .seconds(3), hasFaults: false)
         self.isServing = false
         try self.checkHistory(clients)
@@ -113,7 +113,7 @@ extension SimWorld {
         try clients.history.check(clients.keys, until: self.queue.now.advanced(by: ExpiryPeriod.margin))
     }
 
-    /// A run without an acknowledged write has shown nothing.
+    /// Counts the checked operations. A run without a successful read and write fails, because it has tested nothing.
     private func countChecked(_ operations: ArraySlice<HistoryOperation>) throws(Violation) {
         for operation in operations {
             switch operation.outcome {

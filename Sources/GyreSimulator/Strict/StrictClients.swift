@@ -28,11 +28,11 @@ final class StrictClients {
     var expectsSuccess = false
     /// Whether the database is strict. Until it is, a transaction may run key by key, and any reply is accepted.
     var isStrict = true
-    /// Sends pipelines beside the clients, once the guarantee is in force.
+    /// Sends pipelines alongside the clients, once the guarantee is in force.
     var pipelineOrder: PipelineOrder?
-    /// Changes a large hash beside the clients, once the guarantee is in force.
+    /// Changes a large hash alongside the clients, once the guarantee is in force.
     var largeHash: LargeHash?
-    /// Uses keys with short TTLs beside the clients, once the guarantee is in force.
+    /// Uses keys with short TTLs alongside the clients, once the guarantee is in force.
     var leases: Leases?
     /// Whether the clients also use the string of `BitmapHistory`.
     var usesBitmap = false
@@ -40,7 +40,7 @@ final class StrictClients {
     /// their tombstones to be collected.
     private var focus = 0
     private var focusEnds = Instant.start
-    /// By client: counts its requests, so that only the last one's reply or timeout wakes the client.
+    /// Counts each client's requests, so that only the reply or timeout of its latest request wakes it.
     private var turns: [Int]
     private var valueCount = 0
     private var pending: [Pending] = []
@@ -62,7 +62,7 @@ final class StrictClients {
 
     private var now: Instant { self.world.queue.now }
 
-    /// Lets all clients work until the world stops serving them.
+    /// Starts the clients. They run until the world stops serving.
     func start() {
         for client in self.turns.indices { self.wake(client, after: self.drawPause()) }
     }

@@ -2,7 +2,7 @@ import GyreBase
 import GyreHistory
 import GyreRedis
 
-/// What the clients of the strict workload have asked and were told (INV 35).
+/// The requests and replies of the strict workload's clients (INV 35).
 ///
 /// The history is relaxed only where the guarantee ends:
 ///

@@ -54,7 +54,7 @@ struct StrictKey: Hashable {
     /// A command that rewrites the key without changing its value.
     var touch: String { "EXPIRE \(self.text) \(Self.distantSeconds)" }
 
-    /// A value as the history has it.
+    /// Strips the padding from a value, which gives the form that the history records.
     static func withoutPadding(_ value: String) -> String { String(value.prefix { $0 != Self.padding }) }
 
     /// Draws a command. `number` is unique in the run, and `expiry` is when an expiring key would expire.

@@ -1,7 +1,7 @@
 import GyreBase
 import GyreNode
 
-/// What a seed draws for the clients of `--workload strict`.
+/// The client parameters that a seed draws for `--workload strict`.
 struct StrictPlan: Sendable {
     /// Some of `StrictKey.groups`.
     var groups: [[StrictKey]]
@@ -55,11 +55,11 @@ extension SimulationPlan {
         self.deletion.expiryDelay = .seconds(1)
         self.sendsEarly = options.seed % 4 == 3
         self.replacesConnections = random.chance(1, in: 4)
-        // Without a majority nothing happens, so the faults are rarer than in other runs.
+        // Requests cannot succeed without a majority, so faults are rarer than in other runs.
         self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
         self.thinkTime = .milliseconds([5, 20, 60][Int(random.below(3))])
         self.drawStrictClients(&random)
-        // An injected bug is to be caught by the history.
+        // With an injected bug, the history check must be the one that catches it.
         if options.seed % 3 == 1, options.plantedBug == nil { self.collectionLimits = LargeHash.limits }
     }
 

@@ -8,7 +8,7 @@ struct HealthTimeline {
     struct State: Equatable, CustomStringConvertible {
         var fault: HealthFault?
         var shedsClients = false
-        /// The nodes that it asks last.
+        /// The peers that the node considers slow, and therefore queries last.
         var slowPeers: [Int] = []
         /// The fault in its copy of the last node's member record, which `gyre status` would show.
         var faultOfLastNode: HealthFault?
@@ -25,7 +25,7 @@ struct HealthTimeline {
         let state: State
     }
 
-    /// By node.
+    /// The current state of each node.
     private(set) var states: [State]
     private(set) var changes: [Change] = []
 

@@ -5,12 +5,12 @@ package final class MessageTrial {
     /// The cluster sizes. Each key has three owners.
     package static let nodesRange = 3...SimulationOptions.nodesRange.upperBound
 
-    /// The most messages in clusters of up to 6, up to 24, and more nodes.
+    /// The maximum number of messages in clusters of up to 6, up to 24, and more than 24 nodes.
     private struct Budget {
         let small: Int
         let medium: Int
         let large: Int
-        /// Clusters of up to nine nodes broadcast some messages. They may send so many more for each node above six.
+        /// The extra messages allowed for each node above six. Clusters of up to nine nodes broadcast some messages.
         var perBroadcastNode: Int?
 
         func limit(nodes: Int) -> Int {

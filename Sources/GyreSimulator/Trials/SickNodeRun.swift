@@ -13,10 +13,11 @@ final class SickNodeRun {
     private static let recoveryMax = TimeSpan.seconds(30)
     /// Longer than the timeout of any command.
     private static let replyMax = TimeSpan.seconds(15)
-    /// Commands of each kind per second, where latencies are compared and elsewhere.
+    /// Commands of each kind per second. `measuringRate` applies while latencies are compared, and `lightRate`
+    /// otherwise.
     private static let measuringRate = 50
     private static let lightRate = 10
-    /// The most errors, slow commands and changes of health that a report lists.
+    /// The maximum number of errors or slow commands that a report lists. `changesMax` limits the health changes.
     private static let examplesMax = 3
     private static let changesMax = 60
 
@@ -42,7 +43,7 @@ final class SickNodeRun {
     func run() throws(Violation) -> TrialReport {
         let rate = self.trial.protectsClients ? Self.measuringRate : Self.lightRate
         try self.serve(for: Self.calmSpan, rate: rate)
-        // The fault would delay the last commands of the calm phase.
+        // Finish the commands of the calm phase first, so that the fault does not delay them.
         try self.awaitReplies()
         self.faultAt = self.now
         for node in self.trial.sickNodes { try self.world.sicken(node, with: self.trial.sickness) }

@@ -30,7 +30,7 @@ enum TrialCommand: String, Sendable {
 
 /// Open-loop Redis clients: each command has its own connection, and does not wait for earlier replies.
 final class TrialClients {
-    /// One command and what became of it.
+    /// One command and its outcome.
     struct Sample {
         let command: TrialCommand
         let line: String

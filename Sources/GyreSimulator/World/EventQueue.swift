@@ -1,11 +1,10 @@
 package import GyreBase
 import HeapModule
 
-/// What will happen, ordered by time and, at one time, by the order of being scheduled.
+/// The scheduled events, ordered by time and then by the order of scheduling. Pure value; not shared between threads.
 ///
-/// A heap of small entries over a pool of events, so that sifting moves three words and never a payload.
-/// The tie-break by sequence is what makes equal runs equal: a heap alone does not order its ties.
-/// Pure value; not shared between threads.
+/// The heap holds small entries that point into a pool of events, so sifting moves three words and never a payload. A
+/// heap does not order ties, so sequence numbers break them to keep runs deterministic.
 package struct EventQueue<Event> {
     private struct Entry: Comparable {
         let time: Instant
@@ -21,16 +20,15 @@ package struct EventQueue<Event> {
     private var pool: [Event?] = []
     private var freeSlots: [Int] = []
     private var nextSequence: UInt64 = 0
-    /// The time of the event taken last: the world's clock, which never goes back.
+    /// The world's clock: the time of the latest event. It never goes backward.
     package private(set) var now: Instant = .start
 
-    /// Nothing is going to happen.
     package init() {}
 
     /// How many events are waiting.
     package var count: Int { self.heap.count }
 
-    /// Lets `event` happen at `time`, or now when that has passed.
+    /// Schedules `event` for `time`, or for now if `time` is in the past.
     package mutating func schedule(_ event: Event, at time: Instant) {
         let slot: Int
         if let free = self.freeSlots.popLast() {
@@ -44,15 +42,15 @@ package struct EventQueue<Event> {
         self.nextSequence += 1
     }
 
-    /// Lets `event` happen after `span`.
+    /// Schedules `event` to occur after `span`.
     package mutating func schedule(_ event: Event, after span: TimeSpan) {
         self.schedule(event, at: self.now.advanced(by: span))
     }
 
-    /// Moves the clock to a time before which nothing is due.
+    /// Advances the clock to `time`. No event may be due before then.
     mutating func pass(to time: Instant) { self.now = max(self.now, time) }
 
-    /// Takes the next event and moves the clock to its time; nil when nothing is due by `limit`.
+    /// Removes the next event and advances the clock to its time. Returns nil if no event is due by `limit`.
     package mutating func next(until limit: Instant) -> Event? {
         guard let first = self.heap.min, first.time <= limit else { return nil }
         precondition(first.time >= self.now, "event at \(first.time) before \(self.now)")

@@ -4,15 +4,14 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// The disk of one simulated node: an engine in memory behind a queue with the latencies of a disk.
+/// The disk of one simulated node: an in-memory engine behind a queue with realistic latencies.
 ///
-/// Writes wait until the batch before them is synced, then are written together, then synced; replies come only then.
-/// A group that consists of the merges of transactions is answered without a sync, and a power cut can undo it.
-/// Pure value with its own stream of randomness; not shared between threads.
+/// Writes wait until the previous batch is synced. They are then written as a group, synced, and only then
+/// acknowledged. A group that contains only the merges of transactions is acknowledged without a sync, so a power cut
+/// can undo it. Pure value with its own random stream; not shared between threads.
 struct SimDisk: Sendable {
-    /// The store.
     private(set) var engine: MemoryEngine
-    /// Writes that wait for their turn, and those that let the others overtake them.
+    /// The queued foreground writes. They can overtake the writes in `background`.
     private var queue: [StorageRequest] = []
     private var background: [StorageRequest] = []
     /// Whether a batch is being written or synced.
@@ -21,23 +20,23 @@ struct SimDisk: Sendable {
     private(set) var skipsSync = false
     /// How many groups needed a sync for a record or a transaction's entry. The node's periodic work does not count.
     private(set) var dataSyncs = 0
-    /// Replies that wait for the sync under way.
+    /// Replies that wait for the current sync.
     private var due: [StorageReply] = []
-    /// Records written and not synced, for the mistake of showing them.
+    /// Records that are written but not synced, for the injected bug `readBeforeSync`.
     private var written: [ObjectName: (ByteBuffer, RecordDigest)] = [:]
-    /// Records that arrived as read repair, for the mistake of writing them without a merge.
+    /// Records that arrived through read repair, for the injected bug `readRepairWritesLoser`.
     private var repairs: Set<RecordDigest> = []
-    /// Hints being kept, for the mistake of counting them before they are safe.
+    /// The tags of hint writes, for the injected bug `countHintInMemory`.
     private var hintTags: Set<StorageTag> = []
-    /// By object: what was safe under its name when a bit of it turned over.
+    /// The durable record of each corrupted object from before its corruption.
     private var beforeRot: [ObjectName: Siblings] = [:]
     private let bug: PlantedBug?
     private let syncMost: TimeSpan
     private var random: SeededRandom
 
-    /// The most writes of one group commit.
+    /// The maximum number of foreground writes in one group commit.
     static let batchMax = 64
-    /// How many of them may be background ones; few, so that they are overtaken often.
+    /// The maximum number of background writes in one group commit. It is small, so that they are often overtaken.
     static let pieceMax = 8
 
     init(bug: PlantedBug?, syncMost: TimeSpan, hintBytesMax: UInt64, random: SeededRandom) {
@@ -47,16 +46,16 @@ struct SimDisk: Sendable {
         self.random = random
     }
 
-    /// What is safe under `name`.
+    /// The durable record of `name`.
     func storedBody(_ name: ObjectName) -> ByteBuffer? { self.storedBody(RecordPlace(name)) }
 
-    /// What is safe at `place`.
+    /// The durable record at `place`.
     func storedBody(_ place: RecordPlace) -> ByteBuffer? {
         guard case .present(let record) = self.engine.storedRecord(place) else { return nil }
         return record.body
     }
 
-    /// All that is safe about an object: its own record and every hint.
+    /// All durable data about an object: its record, followed by every hint.
     func knowledge(_ name: ObjectName) -> [Siblings] {
         let hints = self.engine.hintBacklogs.compactMap { backlog -> Siblings? in
             guard let body = self.storedBody(RecordPlace(name, hintFor: backlog.target)) else { return nil }
@@ -65,19 +64,19 @@ struct SimDisk: Sendable {
         return [self.siblings(name)] + hints
     }
 
-    /// What is safe under `name`, decoded; empty when there is nothing.
+    /// The decoded durable record of `name`. It is empty if there is none.
     func siblings(_ name: ObjectName) -> Siblings {
         guard let body = self.storedBody(name) else { return Siblings() }
         return (try? Siblings(encoded: body)) ?? Siblings()
     }
 
-    /// Whether what is kept under `name` cannot be read.
+    /// Whether the record of `name` is corrupt.
     func isUnreadable(_ name: ObjectName) -> Bool {
         if case .corrupt = self.engine.storedRecord(name) { return true }
         return false
     }
 
-    /// What a new life of the node learns.
+    /// The state that the node recovers when it starts.
     var recovered: RecoveredState {
         var state = self.engine.recovered
         if self.bug == .reissueDot { state.counterFloor = 1 }
@@ -89,33 +88,34 @@ struct SimDisk: Sendable {
         return state
     }
 
-    /// What is safe under `name` is gone, and nothing says so.
+    /// Silently removes the record of `name`.
     mutating func lose(_ name: ObjectName) { self.remove(name) }
 
-    /// One bit of what is safe under `name` turns over.
+    /// Flips one bit in the record of `name`.
     mutating func rot(_ name: ObjectName, bit: UInt64) {
         self.beforeRot[name] = self.siblings(name)
         self.engine.corrupt(name, bit: bit)
     }
 
-    /// What this disk made safe under `name`, even where it rotted since.
+    /// The record that this disk made durable for `name`, even if it has since been corrupted.
     func madeSafe(_ name: ObjectName) -> Siblings {
         self.isUnreadable(name) ? self.beforeRot[name] ?? Siblings() : self.siblings(name)
     }
 
     // MARK: - Latencies
 
-    /// How long a read takes, until it looks and from then until its answer arrives; one in 32 waits long for the others of its group.
+    /// Draws the latency of a read, before and after the lookup. One read in 32 waits a long time for the rest of its
+    /// group.
     mutating func drawRead() -> (before: TimeSpan, rest: TimeSpan) {
-        // A run that shows a planted mistake stays the run that it was.
+        // Keep the random draws unchanged in runs with an injected bug, so that their seeds still expose it.
         guard self.bug == nil else { return (.microseconds(self.random.within(50...500)), .zero) }
         let rest = self.random.within(20...200)
         let most = self.random.chance(1, in: 32) ? rest * 50 : rest
         return (.microseconds(self.random.within(30...300)), .microseconds(most))
     }
-    /// How long it takes until a batch is written.
+    /// Draws the time to write a batch.
     mutating func drawWrite() -> TimeSpan { .microseconds(self.random.within(10...200)) }
-    /// How long a sync takes: one in 32 hangs for a while.
+    /// Draws the duration of a sync. One in 32 takes ten times as long.
     mutating func drawSync() -> TimeSpan {
         let usual = self.random.within(100_000...self.syncMost.nanoseconds)
         return TimeSpan(nanoseconds: self.random.chance(1, in: 32) ? usual * 10 : usual)
@@ -123,7 +123,7 @@ struct SimDisk: Sendable {
 
     // MARK: - Work
 
-    /// Queues a write; true when the disk was idle and must now be driven.
+    /// Queues a write. Returns true if the disk was idle, in which case the caller must schedule the write.
     mutating func enqueue(_ request: StorageRequest) -> Bool {
         if request.isBackground { self.background.append(request) } else { self.queue.append(request) }
         if self.isBusy { return false }
@@ -152,7 +152,8 @@ struct SimDisk: Sendable {
         return replies[0]
     }
 
-    /// Writes what is queued, each request for itself, so that a power cut can keep any prefix. Returns what was written.
+    /// Writes the queued requests, each as its own batch, so that a power cut can keep any prefix. Returns the requests
+    /// and their outcomes.
     mutating func writeQueue() -> [(request: StorageRequest, outcome: StorageOutcome, batch: Int)] {
         let taken = Array(self.queue.prefix(Self.batchMax))
         let piece = Array(self.background.prefix(Self.pieceMax))
@@ -177,7 +178,7 @@ struct SimDisk: Sendable {
         }
     }
 
-    /// Replies that the mistake of acknowledging early lets out before the sync.
+    /// Returns the replies that an injected bug releases before the sync.
     mutating func takeEarlyReplies() -> [StorageReply] {
         switch self.bug {
         case .acknowledgeBeforeSync:
@@ -191,7 +192,8 @@ struct SimDisk: Sendable {
         }
     }
 
-    /// Syncs what is written, unless the group `skipsSync`, and returns the replies; `isBusy` stays true when more is queued.
+    /// Syncs the written group, unless `skipsSync` is set, and returns its replies. `isBusy` stays true if more writes
+    /// are queued.
     mutating func sync() -> [StorageReply] {
         if self.skipsSync {
             self.engine.publish()
@@ -205,16 +207,16 @@ struct SimDisk: Sendable {
         return self.due
     }
 
-    /// What a stop has left of the writes that were not synced.
+    /// Describes which unsynced writes survived a stop.
     struct Remains {
-        /// How many batches were written and not answered, and how many of them remain.
+        /// The number of batches that were written but not acknowledged. `kept` is the number that survived.
         let written: Int
         let kept: Int
         /// The objects whose merges were answered without a sync and are now undone.
         let lostMerges: [ObjectName]
     }
 
-    /// Stops: the queue is gone, and a power cut keeps only a prefix of the unsynced writes.
+    /// Stops the disk. Queued writes are lost, and a power cut keeps only a prefix of the unsynced writes.
     mutating func stop(losingPower: Bool) -> Remains {
         let published = self.engine.publishedBatches
         let written = self.engine.stagedBatches
@@ -232,14 +234,14 @@ struct SimDisk: Sendable {
     }
 }
 
-/// Mistakes made on purpose.
+/// Injected bugs.
 extension SimDisk {
-    /// Takes note that `record` comes from a read repair.
+    /// Notes that `record` comes from a read repair.
     mutating func noteRepair(_ record: ByteBuffer, of name: ObjectName) {
         if self.bug == .readRepairWritesLoser { self.repairs.insert(RecordDigest(of: record, name: name)) }
     }
 
-    /// What the disk does instead of `request`, or what it answers instead of doing it.
+    /// Applies the injected bug. Returns the request to execute, or an outcome to report without executing anything.
     private mutating func planted(_ request: StorageRequest) -> (StorageRequest, StorageOutcome?) {
         switch (self.bug, request) {
         case (
@@ -300,7 +302,7 @@ extension SimDisk {
         return (request, nil)
     }
 
-    /// What the disk answers instead of the truth.
+    /// Applies the injected bug to the outcome of a request.
     private mutating func plantedAnswer(to request: StorageRequest, _ outcome: StorageOutcome) -> StorageOutcome {
         guard case .hint(let tag, .keep(_, let name, let record, _)) = request else {
             return self.withBallotBug(self.bug, outcome, of: request)

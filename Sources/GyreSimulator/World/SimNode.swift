@@ -5,70 +5,68 @@ import GyreNode
 import GyreStorage
 import NIOCore
 
-/// One simulated machine: a disk, clocks, and while it runs the very `Node` that the server runs.
+/// One simulated machine: a disk, clocks and, while it runs, the same `Node` that the server runs.
 ///
-/// A class only because `Node` cannot be copied; confined to its world.
+/// This is a class only because `Node` is noncopyable. It is confined to its world.
 final class SimNode {
-    /// What a machine is to the cluster.
+    /// A machine's relationship to the cluster.
     enum Role {
-        /// It is in the cluster, or on its way into or out of it.
+        /// The machine is in the cluster, or is joining or leaving it.
         case member
-        /// It was never started.
+        /// The machine has never been started.
         case spare
-        /// It left, or is dead for good.
+        /// The machine has left or is permanently dead.
         case gone
     }
 
-    /// The node's place in the world.
+    /// The machine's index in the world.
     let index: Int
-    /// What it is to the cluster.
     var role: Role
-    /// Whether it was started to wait for an operator.
+    /// Whether the node waits for an operator instead of joining by itself.
     var isHeld = false
     /// Whether it is started with `--region-links off`.
     var hasLinksOff = false
-    /// Whether it joins a cluster that is there, and must not begin one.
+    /// Whether the node joins an existing cluster instead of founding one.
     let isLate: Bool
-    /// Who it is, over all its lives until it loses its disk.
+    /// The node's identity, which changes only when it loses its disk.
     private(set) var id: NodeID
-    /// Whose place it has taken: its own of before.
+    /// The earlier identity that this node replaces.
     private(set) var replaces: NodeID?
-    /// Where its peers dial it.
     let address: PeerAddress
-    /// What survives its lives.
+    /// The disk, which survives restarts.
     var disk: SimDisk
-    /// The newest format that its program reads.
+    /// The newest format that the machine's version of Gyre supports.
     var format = FormatVersion.newest
-    /// What a program must read to open the disk, as the node has noted beside it.
+    /// The format required to open the disk, as recorded next to the store.
     var diskFormat = FormatVersion.first
     /// The cluster ID that the node has synced beside its store.
     var clusterID: ClusterID?
-    /// A copy of the disk that was made while the node ran, and whether it stands in the place of the disk at the next start.
+    /// A saved copy of the disk. If `isPutBack` is set, it replaces the disk at the next start.
     var copy: SimDisk?
     var isPutBack = false
-    /// The life under way; nil when the node is down.
+    /// The running process, or nil while the node is down.
     var incarnation: Incarnation?
-    /// Counts the lives, so that what was meant for an earlier one is not given to a later one.
+    /// Counts the incarnations, so that an event for an earlier one is not delivered to a later one.
     var incarnationNumber: UInt64 = 0
-    /// Counts what happens to the node in all its lives, ticks aside: messages, answers and syncs of its disk.
+    /// Counts the node's steps across all incarnations: messages, disk replies and syncs, but not ticks.
     var steps: UInt64 = 0
-    /// How far the wall clock is off, in milliseconds.
+    /// The error of the wall clock, in milliseconds.
     var wallOffset: Int64
-    /// Draws for the node itself, one stream a life.
+    /// The root from which the random stream of each incarnation is split.
     let randomRoot: SeededRandom
-    /// The N that it last read by, once the ring says one.
+    /// The N that the node last used for reads. Nil until the ring specifies one.
     var replicas: Int?
-    /// When it last came up.
+    /// The time of the node's last start.
     var startedAt = Instant.start
-    /// What has become due since the process was paused; nil if it is not paused.
+    /// The events that have become due while the process is paused. Nil if it is not paused.
     var deferredEvents: [WorldEvent]?
-    /// By receiver: the writes that it sends before `until` arrive only then, or never.
+    /// For each receiver, the time until which this node's writes are delayed or, with `areLost`, dropped.
     var withheldWrites: [Int: (until: Instant, areLost: Bool)] = [:]
     /// When the last interruption of one of its writes ends.
     var interruptedUntil = Instant.start
     /// The disk writes and syncs nothing before this moment.
     var diskResumesAt = Instant.start
-    /// What is wrong with the machine at present.
+    /// The machine's current lasting fault, if any.
     var sickness: Sickness?
     /// Counts the cures, so that an event of an earlier sickness does not affect a later one.
     var sicknessEpisode: UInt64 = 0
@@ -77,11 +75,11 @@ final class SimNode {
 
     /// What a process holds in memory.
     final class Incarnation {
-        /// The machine under test.
+        /// The state machine under test.
         var node: Node
         /// The node's own generator.
         var random: SeededRandom
-        /// What serves Redis clients, in runs that have any.
+        /// The Redis layer, in runs that have Redis clients.
         var redis: SimRedisHost?
 
         init(node: consuming Node, random: SeededRandom) {
@@ -104,7 +102,7 @@ final class SimNode {
         self.randomRoot = random
     }
 
-    /// The disk is gone for good: the machine comes back under a new identity, in the place of the old one.
+    /// Replaces the lost disk, and gives the machine a new identity that replaces the old one.
     func loseDisk(_ disk: SimDisk, newID: NodeID) {
         self.disk = disk
         self.diskFormat = self.clusterID == nil ? .first : .clusterIdentity
@@ -112,14 +110,14 @@ final class SimNode {
         self.id = newID
     }
 
-    /// What the node has noted beside its store is gone too: its cluster, its format and its earlier identity.
+    /// Also loses the data stored next to the store: the cluster ID, the format and the earlier identity.
     func forgetIdentityFile() {
         self.replaces = nil
         self.clusterID = nil
         self.diskFormat = .first
     }
 
-    /// The machine has the place of an identity that is dead; nil for its own.
+    /// Records the dead identity that this machine replaces, or nil for none.
     func notePlace(of old: NodeID?) { self.replaces = old }
 
     /// How long the next sync of its disk takes.
@@ -134,7 +132,7 @@ final class SimNode {
         WallTime(milliseconds: 1_700_000_000_000 + UInt64(time.nanoseconds / 1_000_000))
     }
 
-    /// The clocks of the node when the world's clock shows `time`. The monotonic one starts anew with every life.
+    /// The node's clocks when the world's clock shows `time`. The monotonic clock restarts with every incarnation.
     func clocks(at time: Instant) -> Now {
         let wall = Int64(Self.trueTime(at: time).milliseconds) + self.wallOffset
         return Now(

@@ -5,7 +5,7 @@ import GyreNode
 import GyreStorage
 import NIOCore
 
-/// Something that a user is given once in a run and never again, so that it can only come back by mistake once it was taken away.
+/// A permission or secret that is granted only once in a run. If it reappears after its revocation, that is a bug.
 struct SimRight: Hashable {
     enum Kind: Hashable {
         case reading(BucketName)
@@ -14,35 +14,35 @@ struct SimRight: Hashable {
 
     let user: UserName
     let kind: Kind
-    /// The client operation that gives it.
+    /// The index of the client operation that grants it.
     let operation: Int
 }
 
-/// What operators have done to users in a run.
+/// The changes that operators have made to users in a run.
 struct SimUsers {
-    /// A right that somebody was once seen to have at a node, for the mistake of never looking again.
+    /// A permission that a node has once seen a user have, for the injected bug `rememberRights`.
     struct Memory: Hashable {
         let node: Int
         let user: UserName
         let need: AccessNeed
     }
 
-    /// Draws what operators do, apart from everything else.
+    /// A separate random stream for the operators' actions.
     var random: SeededRandom
-    /// What was given so far, whatever came of it.
+    /// All rights that operators have tried to grant, regardless of the outcome.
     var given: [SimRight] = []
-    /// What was taken away, and an operator was told so.
+    /// The rights whose revocation was acknowledged.
     var taken: [SimRight] = []
-    /// By name: all that operators were told of.
+    /// The merge of all acknowledged changes, by name.
     var acknowledged: [AccessName: AccessRecord] = [:]
     var remembered: Set<Memory> = []
 
     init(random: SeededRandom) { self.random = random }
 }
 
-/// Users and permissions: operators change them through any node, and clients ask as these users.
+/// Users and permissions. Operators change them through any node, and clients send requests as these users.
 extension SimWorld {
-    /// How many users there are besides the one who may do everything.
+    /// The number of users, excluding the administrator.
     private static let userCount = 3
 
     private static func user(_ text: String) -> UserName {
@@ -53,12 +53,12 @@ extension SimWorld {
         do { return try BucketName(ByteBuffer(string: text)) } catch { preconditionFailure("\(text) is a name") }
     }
 
-    /// As whom a client reads and writes; nil for one that may do everything.
+    /// The user as which a client reads and writes. Nil means unrestricted access.
     func user(of client: Int) -> UserName? {
         self.plan.managesUsers ? Self.user("u\(client % Self.userCount)") : nil
     }
 
-    /// In runs that draw it, one operation in six is an operator's.
+    /// In runs that manage users, makes one operation in six an access change by an operator.
     func drawAccess(_ client: Int) -> ClientOperation? {
         guard self.plan.managesUsers, self.users.random.chance(1, in: 6) else { return nil }
         var takes: [SimRight] = []
@@ -102,7 +102,7 @@ extension SimWorld {
         }
     }
 
-    /// What clients need for the objects that they share.
+    /// The grant that clients need for the shared objects.
     private var objects: Grant { Grant([.read, .write], on: .bucket(Self.bucket(self.plan.bucket))) }
 
     private func newGrant(to user: UserName) -> Grant {
@@ -118,16 +118,17 @@ extension SimWorld {
         return .digest(hash)
     }
 
-    /// What a user was given by operations that are over, so that no node gives it from now on.
+    /// The rights granted to a user by finished operations, which no node can still be applying.
     private func settledRights(of user: UserName) -> [SimRight] {
         self.users.given.filter {
             $0.user == user && $0.operation < self.operations.count && self.operations[$0.operation].isOver
         }
     }
 
-    // MARK: - The shell of a node
+    // MARK: - Authorization in the shell
 
-    /// Why a node does not take a request; nil when it does. As the server does, the connection finds out before the node is asked.
+    /// Returns the reason that a node denies a request, or nil if it is allowed. As in the server, the connection
+    /// checks this before the request reaches the node.
     func refusal(of operation: ClientOperation, at index: Int) -> Failure? {
         guard let user = operation.user else { return nil }
         return self.denial(of: operation.request.accessNeed, to: user, at: index).map { .denied($0) }
@@ -148,7 +149,7 @@ extension SimWorld {
 
     // MARK: - INV 18
 
-    /// An operator is told that a change is in force: the node that says so must have it on its disk.
+    /// Checks an acknowledged access change: the acknowledging node must have it on disk.
     func acknowledgeAccess(_ number: Int, from index: Int) throws(Violation) {
         guard case .admin(.access(let request)) = self.operations[number].request,
             let table = self.nodes[index].incarnation?.node.accessTable
@@ -159,7 +160,7 @@ extension SimWorld {
         case .mode, .users, .user: return
         case .setMode: if let record = table.modeRecord, record.node == me { localRecords = [.mode(record)] }
         case .change(let name, _, _):
-            // What others told is in force before it is on this disk.
+            // Check only local changes, because those from other nodes take effect before they are on this disk.
             for version in table[name]?.versions ?? [] where version.dot.node.writer(among: [me]) == me {
                 localRecords.append(.user(UserRecord(name: name, version: version)))
             }
@@ -175,7 +176,7 @@ extension SimWorld {
         }
         self.users.taken.append(contentsOf: self.operations[number].takes)
         if !self.operations[number].takes.isEmpty { self.mark(.rightTaken) }
-        // Somebody is connected to each node as each user, and asks for all that was ever given.
+        // Act as if every user had tried every granted permission on this node, so that the injected bug caches them.
         for right in self.users.given where self.options.plantedBug == .rememberRights {
             guard case .reading(let bucket) = right.kind else { continue }
             _ = self.denial(of: .bucket(.read, bucket.bytes), to: right.user, at: index)
@@ -188,7 +189,7 @@ extension SimWorld {
         }
     }
 
-    /// INV 18: all nodes know the same users, keep them on disk, and nobody has anywhere what was taken away.
+    /// INV 18: all nodes agree on the users and have them on disk, and no revoked right is in effect on any node.
     func convergeAccess() throws(Violation) {
         try self.poll(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.accessIsEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))
@@ -223,8 +224,8 @@ extension SimWorld {
         self.hash.record(table.hash)
     }
 
-    /// The disk of node `index` goes for good: changes that no other disk knows are owed to nobody any more. A node that leaves must have
-    /// told them.
+    /// Handles the permanent loss of a node's disk. Access changes that no other disk has are no longer required to
+    /// survive. A node that leaves gracefully must have passed them on.
     func loseAccess(of index: Int, hasLeft: Bool) throws(Violation) {
         guard self.plan.managesUsers else { return }
         var others: [AccessTable] = []
@@ -245,7 +246,7 @@ extension SimWorld {
         }
     }
 
-    /// A message that says nothing of what was taken away, so that the latest change of a user is kept whatever it had heard of.
+    /// Strips the revocations from a message, so that the latest change to a user wins regardless of causality.
     func withoutTakings(_ message: AccessMessage) -> AccessMessage {
         guard case .records(let records, let wantsRest) = message else { return message }
         return .records(
@@ -263,7 +264,7 @@ extension SimWorld {
 }
 
 extension AccessTable {
-    /// Whether a record says nothing new.
+    /// Whether the table already includes everything in `record`.
     fileprivate func covers(_ record: AccessRecord) -> Bool {
         var table = self
         return !table.merge(sorted: [record])

@@ -2,27 +2,27 @@ import GyreBase
 import GyreMessages
 import GyreNode
 
-/// A write that a client was told is stored.
+/// A write that was acknowledged to a client.
 struct Acknowledged: Sendable {
     let write: UInt64
-    /// How many owners had it at least; 0 where fallbacks counted.
+    /// The minimum number of owners that had the write, or 0 if fallback nodes could count.
     let writes: Int
-    /// What the client had asked for.
+    /// The W that the client requested.
     let size: QuorumSize
 }
 
-/// What clients were promised, and what may go with a disk.
+/// Tracks the acknowledged writes, and which of them may be lost with a disk.
 extension SimWorld {
     /// The writes of a key that were acknowledged so far.
     func acknowledgedWrites(_ key: Int) -> [Acknowledged] { self.acknowledged[key] }
 
-    /// A write was acknowledged, and so many disks had it.
+    /// Records an acknowledged write that was on `copies` disks.
     func acknowledge(_ one: Acknowledged, key: Int, copies: Int) {
         self.acknowledged[key].append(one)
         self.acknowledgedCopies[one.write] = max(copies, self.acknowledgedCopies[one.write] ?? 0)
     }
 
-    /// Whether a read of so many owners must meet the write: R + W > N, for each N of the run.
+    /// Whether a read with this quorum must see the write, that is, R + W > N for every N of the run.
     func meets(_ one: Acknowledged, _ reads: QuorumSize = .standard) -> Bool {
         one.writes > 0
             && self.plan.everyReplicas.allSatisfy { replicas in
@@ -31,19 +31,19 @@ extension SimWorld {
             }
     }
 
-    /// How many copies of a key may have gone with a disk.
+    /// The number of copies of a key that may have been lost or corrupted.
     func lostCopies(_ key: Int) -> Int { self.hasLostDisk || self.rotted.contains(key) ? 1 : 0 }
 
-    /// How many of the copies that were counted must be there when the client is told. A disk that is lost meanwhile takes one along, and
-    /// an answer that is late or repeated may find N lowered.
+    /// The number of copies that must exist when a write with `acks` acknowledgments is reported. A lost disk takes one
+    /// copy with it, and N may have been lowered before a late or repeated response.
     func copiesOwed(of acks: Int, for operation: ClientOperation) -> Int {
         let hasMoved = self.handedOver[operation.key, default: 0] != operation.handedOverBefore
         let least = hasMoved ? self.plan.replicaChoices.min() ?? acks : acks
         return min(acks, least) - self.lostCopies(operation.key)
     }
 
-    /// What node `index` knew of `key` is gone for good. INV 1: whatever was on another disk when it was acknowledged is there;
-    /// the rest was promised for one disk and may go with it.
+    /// Handles the permanent loss of a node's record of `key`. INV 1: a write that was on another disk when it was
+    /// acknowledged must survive. A write that was on only one disk may be lost.
     func loseRecord(of key: Int, at index: Int, withHints: Bool) throws(Violation) {
         let name = self.workload.names[key]
         let known = self.nodes[index].disk.knowledge(name)

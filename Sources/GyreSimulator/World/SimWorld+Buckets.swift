@@ -4,13 +4,13 @@ import GyreNode
 import GyreStorage
 import NIOCore
 
-/// Changes of bucket properties: now and then by a client, and what must hold of them in the end.
+/// Occasional changes to bucket properties, and the checks of their final state.
 extension SimWorld {
-    /// How long nodes may take to agree on all buckets after all faults: a few rounds of gossip.
+    /// The time allowed for the nodes to agree on all buckets after the faults end. It covers a few rounds of gossip.
     static let bucketAgreementMost = TimeSpan.seconds(90)
 
-    /// One operation in twelve, in runs that draw it, changes a bucket. The buckets are not those of the objects, so that
-    /// what the checkers expect of a quorum stays simple.
+    /// In runs that set buckets, makes one operation in twelve a bucket change. These buckets contain no objects, which
+    /// keeps the checkers' quorum rules simple.
     func drawBucketChange(_ client: Int) -> ClientOperation? {
         guard self.plan.setsBuckets, self.bucketRandom.chance(1, in: 12) else { return nil }
         let number = self.bucketRandom.below(4)
@@ -27,7 +27,7 @@ extension SimWorld {
             client: client, kind: .bucketSet, key: 0, request: .admin(.bucketSet(name, [change])), node: node)
     }
 
-    /// A client is told that a change is in force: the node that says so must have it, or a later one, on its disk.
+    /// Checks an acknowledged bucket change: the acknowledging node must have it, or a later change, on disk.
     func acknowledge(_ report: BucketReport, from index: Int) throws(Violation) {
         let durable = try self.durableBuckets(index)
         for record in report.buckets where record.version.counter > 0 {
@@ -65,8 +65,8 @@ extension SimWorld {
         self.hash.record(table.hash)
     }
 
-    /// The disk of node `index` goes for good: changes of buckets that no other disk knows are owed to nobody any more. A node that
-    /// leaves must have told them.
+    /// Handles the permanent loss of a node's disk. Bucket changes that no other disk has are no longer required to
+    /// survive. A node that leaves gracefully must have passed them on.
     func loseBuckets(of index: Int, hasLeft: Bool) throws(Violation) {
         for (name, acknowledged) in self.acknowledgedBuckets.sorted(by: { $0.key < $1.key }) {
             var remaining = BucketTable()

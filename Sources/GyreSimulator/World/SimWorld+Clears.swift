@@ -2,22 +2,23 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
-/// A client that clears the bucket.
+/// The state of a client that is clearing the bucket.
 struct Clearing {
-    /// By key: the writes that must be gone in the end. They were acknowledged before, on so many owners that every read meets them.
+    /// For each key, the writes that the clear must remove. They were acknowledged before it began, by enough owners
+    /// that every read sees them.
     let due: [[UInt64]]
-    /// By key: how many puts had been applied when the clear began.
+    /// For each key, the number of puts that had been applied when the clear began.
     let putsBefore: [Int]
     /// Nil until the moment is known.
     var walk: ClearWalk?
     var moment: Moment?
-    /// How often another node may still be asked.
+    /// The remaining number of retries on another node.
     var retriesLeft = 30
 }
 
-/// Clearing: now and then a client deletes all that the bucket holds, page by page, while others write to it.
+/// Occasionally a client clears the bucket page by page, while other clients write to it.
 extension SimWorld {
-    /// In runs that draw it, one operation in thirty-two begins a clear, unless one is under way.
+    /// In runs with clears, makes one operation in 32 start a clear, unless one is in progress.
     func drawClear(_ client: Int) -> ClientOperation? {
         guard self.plan.clears, self.clearing == nil, self.clearRandom.chance(1, in: 32) else { return nil }
         let due = self.workload.names.indices.map { key in
@@ -33,7 +34,7 @@ extension SimWorld {
         return ClientOperation(client: client, kind: .clear, key: 0, request: .admin(request), node: node)
     }
 
-    /// The client knows what was written. False when nobody clears.
+    /// Starts deleting once the client has received the `Moment`. Returns false if no clear is in progress.
     func beginClearing(_ moment: Moment, _ index: Int) -> Bool {
         guard self.clearing != nil, let bucket = self.workload.names.first?.bucket else { return false }
         self.clearing?.moment = moment
@@ -41,9 +42,9 @@ extension SimWorld {
         return self.askNextPage(after: index)
     }
 
-    /// A page has its answer. False when that was the last one.
+    /// Handles the response to one page. Returns false if no further page was requested.
     func take(_ page: ClearedKeys, _ index: Int) throws(Violation) -> Bool {
-        // An answer may belong to a clear that was given up.
+        // The response may belong to an abandoned clear.
         guard case .admin(.clear(let request)) = self.operations[index].request,
             self.clearing?.moment == request.moment
         else { return false }
@@ -54,7 +55,7 @@ extension SimWorld {
         self.mark(.clearedWhole)
         for (key, writes) in clearing.due.enumerated() {
             let name = self.workload.names[key]
-            // What was promised for a disk that was lost since is owed to nobody.
+            // Skip the writes that have since been lost with a disk.
             let acknowledged = Set(self.acknowledgedWrites(key).map(\.write))
             try self.oracle.onCleared(
                 writes.filter(acknowledged.contains), of: name, among: clearing.putsBefore[key],
@@ -73,7 +74,8 @@ extension SimWorld {
         return true
     }
 
-    /// A part of a clear has failed, and another node is asked. False for any other operation, and when the client gives up.
+    /// Retries a failed step of a clear on a random node. Returns false for other operations, and when the client gives
+    /// up.
     func clearElsewhere(_ index: Int) -> Bool {
         guard case .clear = self.operations[index].kind, let clearing = self.clearing else { return false }
         guard clearing.retriesLeft > 0, self.isServing else {

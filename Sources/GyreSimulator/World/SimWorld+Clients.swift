@@ -4,16 +4,16 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// Clients: what they ask, what they are told, and what follows from it for the checkers.
+/// Sends the clients' requests, delivers their responses, and passes both to the checkers.
 extension SimWorld {
     /// The deadline that clients send with a request.
     static let requestTimeout = TimeSpan.milliseconds(1_000)
     /// How long a client waits for an answer.
     static let clientTimeout = TimeSpan.milliseconds(1_200)
-    /// The most attempts of one operation.
+    /// The maximum number of attempts for one operation.
     static let attemptsMax = 3
 
-    /// A client begins its next operation.
+    /// Starts a client's next operation.
     func onClientWakes(_ client: Int) {
         guard self.isServing else { return }
         if let change = self.drawBucketChange(client) {
@@ -46,7 +46,7 @@ extension SimWorld {
         self.ask(self.operations.count - 1)
     }
 
-    /// Takes note of what was written before an operation begins.
+    /// Records the writes that precede an operation.
     func noteBefore(_ operation: inout ClientOperation) {
         operation.before = self.acknowledgedWrites(operation.key)
         operation.putsBefore = self.oracle.keys[operation.key].entries.count
@@ -56,7 +56,7 @@ extension SimWorld {
     func ask(_ index: Int) {
         let operation = self.operations[index]
         let span = TimeSpan.microseconds(self.random.within(50...1_000))
-        // A client's connection can break, too: one request in 64 is lost when the network is at fault.
+        // Client connections can fail too. With network faults, one request in 64 is lost.
         let isLost = self.plan.faults.contains(.network) && self.isServing && self.random.chance(1, in: 64)
         if !isLost {
             self.queue.schedule(
@@ -66,7 +66,7 @@ extension SimWorld {
             .clientTimeout(operation: index, attempt: operation.attempt), after: Self.clientTimeout)
     }
 
-    /// A request has arrived; a node that is down answers nothing.
+    /// Delivers a request to a node. A node that is down does not respond.
     func onRequest(_ index: Int, _ attempt: Int, node: Int) throws(Violation) {
         guard self.nodes[node].incarnation != nil else {
             self.operations[index].isUnheard = true
@@ -82,7 +82,7 @@ extension SimWorld {
         try self.feed(node, .client(address, request, timeout: Self.requestTimeout))
     }
 
-    /// A node answers a client: what it claims must be true at this moment.
+    /// Sends a node's response to a client, after checking that its claims are true at this moment.
     func reply(_ address: ReplyAddress, _ response: ClientResponse, from index: Int) throws(Violation) {
         if address.connection == Self.operatorConnection { return }
         if address.connection == SimRedisHost.connection {
@@ -102,13 +102,13 @@ extension SimWorld {
             case .put(let write):
                 let copies = try self.oracle.onPutStored(
                     write: write, name: name, acks: owed, durable: durable)
-                // A node that answers alone may have heard of nobody's clock yet.
+                // A node that responds without its peers may not have learned their clocks yet.
                 if self.plan.keepsOrder, needed > 1 || self.nodes.count == 1 {
                     try self.oracle.checkOrder(
                         of: write, name: name, after: operation.before.map(\.write), among: operation.putsBefore,
                         isAlone: self.nodes.count == 1)
                 }
-                // A fallback's copy is one that a read of owners need not meet.
+                // A read of the owners may miss a copy on a fallback node.
                 let size = if case .write(let request) = operation.request { request.sizes.all } else { QuorumSize.one }
                 self.acknowledge(
                     Acknowledged(write: write, writes: self.isStrict(operation) ? Int(needed) : 0, size: size),
@@ -131,7 +131,7 @@ extension SimWorld {
             .response(operation: number, shown), after: .microseconds(self.random.within(50...1_000)))
     }
 
-    /// A client has its answer.
+    /// Handles a response that has reached its client.
     func onResponse(_ index: Int, _ response: ClientResponse) throws(Violation) {
         guard !self.operations[index].isOver else { return }
         self.told?.answers[index] = response
@@ -176,13 +176,13 @@ extension SimWorld {
         self.finish(index)
     }
 
-    /// Checks what a get showed; INV 5 where reads and writes overlap.
+    /// Checks the result of a get, including INV 5 if the read and write quorums overlap.
     private func check(_ siblings: Siblings, _ operation: ClientOperation) throws(Violation) {
         let name = self.workload.names[operation.key]
         let record = try self.oracle.verify(siblings, of: name, where: "the response from node \(operation.node)")
         if let client = operation.client { self.workload.clients[client].learn(siblings.context, key: operation.key) }
         guard case .get(let get) = operation.request else { return }
-        // The reads at the end ask every owner, when no hint is left.
+        // The final reads query every owner after all hints are delivered, so they must see every write.
         let isFinal = operation.client == nil
         let due = operation.before.filter { isFinal || self.isStrict(operation) && self.meets($0, get.reads) }
             .map(\.write)
@@ -195,7 +195,7 @@ extension SimWorld {
         }
     }
 
-    /// Whether only owners count for an operation.
+    /// Whether only owners count toward the operation's quorum.
     private func isStrict(_ operation: ClientOperation) -> Bool {
         switch operation.request {
         case .write(.put(let put)): !self.plan.isSloppy || put.primaryWrites == .matching
@@ -214,7 +214,7 @@ extension SimWorld {
         case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull,
             .clocksDisagree, .readOnly, .longList, .missingSegment, .lockBusy, .conflict, .unexpectedResponse:
             if case .unavailable = failure { self.mark(.unavailable) }
-            // Where nothing happens but that N changes, every owner is there.
+            // If the only fault is a change of N, every owner is reachable.
             if self.plan.faults == [.replicas], self.plan.nodeCount > 1, operation.request.name != nil,
                 !failure.isOfRequest
             {
@@ -229,13 +229,13 @@ extension SimWorld {
         self.finish(index)
     }
 
-    /// While nothing goes wrong, whoever asks a node that runs is answered within the deadline.
+    /// Reports a violation if a request to a running node fails or times out in a gentle run.
     private func demandAnswer(_ operation: ClientOperation, _ what: String) throws(Violation) {
         guard self.plan.isGentle, operation.client != nil, !operation.isUnheard else { return }
         throw Violation("availability", "at node \(operation.node), \(operation.request) \(what)")
     }
 
-    /// A client has waited long enough.
+    /// Handles a client's timeout.
     func onClientTimeout(_ index: Int, attempt: Int) throws(Violation) {
         guard !self.operations[index].isOver, self.operations[index].attempt == attempt else { return }
         try self.demandAnswer(self.operations[index], "received no response")

@@ -1,10 +1,10 @@
 import GyreBase
 import NIOCore
 
-/// News of clocks between nodes.
+/// Sends clock messages, and messages that must stay in order.
 extension SimWorld {
-    /// Puts on its way what a node says of its clocks. It takes as long as any message; but that is drawn apart, so that runs in which clocks
-    /// do not matter stay what they were before nodes told each other.
+    /// Sends a clock message. It has the usual latency, but draws it from a separate random stream, so that clock
+    /// messages do not change runs in which clocks are irrelevant.
     func sendClocks(_ bytes: ByteBuffer, from index: Int, to target: Int, _ connection: UInt64) {
         guard self.options.plantedBug == nil, self.links.passes(from: index, to: target) else { return }
         let latency = self.drawSeparateLatency(from: index, to: target)
@@ -12,8 +12,8 @@ extension SimWorld {
             .frame(from: index, to: target, connection: connection, bytes), after: latency)
     }
 
-    /// Puts on its way what is only right in its place: behind all that was sent before, whatever connection that went over, as it is on
-    /// a stream of bytes.
+    /// Sends a message that must arrive after all earlier messages between the two nodes, as on a byte stream. This
+    /// holds even across connections.
     func sendInOrder(_ bytes: ByteBuffer, from index: Int, to target: Int, _ connection: UInt64) {
         guard self.links.passes(from: index, to: target) else { return }
         let latency = self.drawSeparateLatency(from: index, to: target)

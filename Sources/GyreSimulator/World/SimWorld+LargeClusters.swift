@@ -1,6 +1,6 @@
 import GyreBase
 
-/// What keeps a run of a large cluster affordable.
+/// Shortcuts that limit the cost of simulating a large cluster.
 extension SimWorld {
     /// The members through which the final reads of a run go: all of a small cluster, and a sample of a large one.
     var finalReaders: [SimNode] {

@@ -2,25 +2,26 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// What a client that reads a bucket through has seen so far.
+/// The state of a client that is listing the bucket.
 struct Listing: Sendable {
-    /// The keys that must be shown: a write was acknowledged before the first page was asked for, on so many owners that every read
-    /// meets it.
+    /// The keys that the listing must include. Each has a write that was acknowledged before the listing began, by
+    /// enough owners that every read sees it.
     let due: [Int]
     /// The keys of the pages so far.
     var shown: Set<ByteBuffer> = []
 }
 
-/// Listings: now and then a client reads the bucket through, page by page, while others write to it.
+/// Occasionally a client lists the bucket page by page, while other clients write to it.
 extension SimWorld {
-    /// In runs that draw it, one operation in sixteen begins a listing.
+    /// In runs with listings, makes one operation in 16 start a listing.
     func drawListing(_ client: Int) -> ClientOperation? {
         guard self.plan.lists, self.listRandom.chance(1, in: 16) else { return nil }
         let due = self.workload.names.indices.filter(self.isDue)
         return self.page(client, from: .start, Listing(due: due))
     }
 
-    /// Whether every read meets some write of the key; no longer when a lost disk took along what was promised for it alone.
+    /// Whether every read must see some write of the key. This can become false if the write's only copy is lost with a
+    /// disk.
     private func isDue(_ key: Int) -> Bool {
         self.acknowledgedWrites(key).contains { self.meets($0) }
     }
@@ -34,7 +35,7 @@ extension SimWorld {
         return operation
     }
 
-    /// A client has a page. False when it asks for the next one, which the operation goes on as.
+    /// Handles one page of a listing. Returns false if the listing continues with a new operation for the next page.
     func take(_ names: ListedNames, _ operation: ClientOperation) throws(Violation) -> Bool {
         guard var listing = operation.listing, let client = operation.client else { return true }
         for name in names.names {

@@ -1,11 +1,10 @@
 import GyreMessages
 
-/// What is rare, and how often it was met.
+/// Counts coverage marks.
 extension SimWorld {
-    /// Counts a mark.
     func mark(_ mark: CoverageMark) { self.marks[mark, default: 0] += 1 }
 
-    /// What is rare about exchanges.
+    /// Counts the coverage marks for an anti-entropy request.
     func noteExchange(_ question: ExchangeQuestion) {
         switch question {
         case .records: self.mark(.exchangeFetched)

@@ -7,29 +7,29 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// What the operators of a simulated cluster want, and how far it is.
+/// A cluster change that a simulated operator keeps requesting until it is complete.
 enum OperatorRequest: Hashable {
-    /// The machine hands over what it has and goes.
+    /// The machine hands over its data and leaves.
     case leave(Int)
-    /// The identity is dead and banned for good.
+    /// The dead node is permanently removed.
     case remove(NodeID)
-    /// The machine takes the place of an identity, which is dead, or leaves.
+    /// The machine replaces another node, which is either dead or leaves.
     case takePlace(Int, of: NodeID, isDead: Bool)
-    /// N shall be another.
+    /// N changes to this value.
     case replicas(Int)
 }
 
-/// Nodes join, leave, are removed and replaced while clients go on.
+/// Nodes join, leave, and are removed or replaced while clients keep working.
 extension SimWorld {
-    /// How often operators say again what they want.
+    /// The interval at which operators repeat their requests.
     static let operatorPause = TimeSpan.milliseconds(700)
-    /// The connection that answers to operators go to; no client has it.
+    /// The reserved connection number for responses to operators.
     static let operatorConnection = UInt64.max
 
-    /// Machines that are in the cluster or on their way into or out of it.
+    /// The machines that are in the cluster, including those that are joining or leaving.
     var members: [SimNode] { self.nodes.filter { $0.role == .member } }
 
-    /// The first member that is up, whose view stands for that of all once they agree.
+    /// The first running member. Its view represents the cluster once all nodes agree.
     var witness: SimNode? { self.nodes.first { $0.role == .member && $0.incarnation != nil } }
 
     private var leaving: [Int] {
@@ -42,7 +42,7 @@ extension SimWorld {
         }
     }
 
-    /// Something about the members changes.
+    /// Starts a random membership change.
     func changeMembership() throws(Violation) {
         let leaving = self.leaving
         let staying = self.members.filter { !leaving.contains($0.index) }
@@ -53,7 +53,7 @@ extension SimWorld {
         switch self.faultRandom.below(self.plan.isGentle ? 3 : 5) {
         case 0, 1:
             try self.join()
-            // Two that start together meet each other as soon as the cluster.
+            // Two nodes that start together may find each other before they find the cluster.
             if self.plan.isGentle, self.faultRandom.chance(1, in: 2) { try self.join() }
         case 2: if mayShrink, let victim { self.submit(.leave(victim.index)) }
         case 3: if mayShrink, let victim, self.mayLose(victim) { try self.remove(victim) }
@@ -61,12 +61,12 @@ extension SimWorld {
         }
     }
 
-    /// One disk a run, as with disks that are lost otherwise.
+    /// Whether this machine may lose its disk. As with other disk faults, a run may lose only one.
     private func mayLose(_ machine: SimNode) -> Bool {
         !self.plan.hasSingleCopies && !self.hasLostDisk && (self.victim == nil || self.victim == machine.index)
     }
 
-    /// A machine that was never started joins; nil when none is left.
+    /// Starts a spare machine. Returns nil if none is left.
     @discardableResult
     func join(isHeld: Bool = false) throws(Violation) -> SimNode? {
         guard let spare = self.nodes.first(where: { $0.role == .spare }) else { return nil }
@@ -77,7 +77,7 @@ extension SimWorld {
         return spare
     }
 
-    /// A node dies with its disk, and an operator bans it.
+    /// Destroys a node and its disk, and has an operator remove it.
     func remove(_ machine: SimNode) throws(Violation) {
         let old = machine.id
         try self.bury(machine)
@@ -90,7 +90,7 @@ extension SimWorld {
         machine.role = .gone
     }
 
-    /// A new node takes the place of one that is dead or alive.
+    /// Replaces a node, which may be dead or running, with a new one.
     func replace(_ machine: SimNode) throws(Violation) {
         let isDead = self.mayLose(machine) && self.faultRandom.chance(1, in: 2)
         let old = machine.id
@@ -100,14 +100,14 @@ extension SimWorld {
         self.submit(.takePlace(newcomer.index, of: old, isDead: isDead))
     }
 
-    /// An operator begins to ask for something.
+    /// Schedules an operator's request, unless it is already pending.
     func submit(_ request: OperatorRequest, after span: TimeSpan? = nil) {
         guard !self.operatorRequests.contains(request) else { return }
         self.operatorRequests.append(request)
         self.queue.schedule(.operatorSpeaks(request), after: span ?? .milliseconds(self.faultRandom.within(1...200)))
     }
 
-    /// An operator asks, and asks again until it is so.
+    /// Sends an operator's request, and repeats it until the change is complete.
     func onOperator(_ request: OperatorRequest) throws(Violation) {
         guard self.operatorRequests.contains(request) else { return }
         guard !self.isDone(request) else {
@@ -132,12 +132,12 @@ extension SimWorld {
         case .takePlace(let index, let old, let isDead):
             let newcomer = self.nodes[index]
             let farewell: RingRequest = isDead ? .remove(old, isForced: true) : .leave(old, isForced: true)
-            // The newcomer may be gone itself; a dead node is banned nevertheless.
+            // If the new node is gone too, a dead node must still be removed.
             if newcomer.role == .gone { return isDead ? [farewell] : [] }
             guard let incarnation = newcomer.incarnation, incarnation.node.ringState.version > 0 else { return [] }
             if incarnation.node.ringOwners.contains(where: { $0.node == newcomer.id }) { return [farewell] }
             guard incarnation.node.ringOwners.contains(where: { $0.node == old }) else {
-                // Where the place is gone, or somebody else's by now, the newcomer gets one of its own.
+                // If the old node's place no longer exists or has been taken, the new node joins normally.
                 return isDead ? [.join(newcomer.id), farewell] : [.join(newcomer.id)]
             }
             return [incarnation.node.membership.me.placeTaken == nil ? .takePlace(newcomer.id, of: old) : farewell]
@@ -148,7 +148,7 @@ extension SimWorld {
         switch request {
         case .leave(let index): self.nodes[index].role == .gone
         case .remove(let node): self.isBannedEverywhere(node)
-        // The cluster may have too few nodes for it by now.
+        // Give up when the clients stop, because the cluster may now have too few nodes for this N.
         case .replicas(let count): !self.isServing || self.witness?.incarnation?.node.quorum.replicas == count
         case .takePlace(let index, let old, let isDead):
             if self.nodes[index].role == .gone {
@@ -161,13 +161,14 @@ extension SimWorld {
         }
     }
 
-    /// Whether a ring that has formed gives the node a share.
+    /// Whether the node is an owner in a formed ring.
     private func isOwner(_ node: NodeID) -> Bool {
         guard let incarnation = self.witness?.incarnation, incarnation.node.ringState.version > 0 else { return false }
         return incarnation.node.ringOwners.contains { $0.node == node }
     }
 
-    /// Whether nobody counts on the node any more; one that went before anybody heard of it need not be banned, and cannot be.
+    /// Whether every member considers the node removed or does not know it. A node that no member has heard of need not
+    /// and cannot be removed.
     private func isBannedEverywhere(_ node: NodeID) -> Bool {
         self.members.allSatisfy { machine in
             guard let incarnation = machine.incarnation else { return false }
@@ -175,7 +176,8 @@ extension SimWorld {
         }
     }
 
-    /// A node says that it has left: everything that it was told to keep must be with others, because its disk goes with it.
+    /// Handles a node that has left. Its disk is discarded, so other nodes must have all the acknowledged data that it
+    /// stored.
     func onLeft(_ index: Int) throws(Violation) {
         let machine = self.nodes[index]
         guard machine.role == .member else { return }
@@ -197,7 +199,7 @@ extension SimWorld {
         self.operatorRequests.removeAll { $0 == .leave(index) }
     }
 
-    /// A node passes a point of a change; true when it ends there.
+    /// Records that a node has reached a ring change step, and may crash it there. Returns true if it crashed.
     func onStep(_ step: RingStep, at index: Int) throws(Violation) -> Bool {
         self.steps[step, default: 0] += 1
         self.rivalProposal(step, at: index)
@@ -211,7 +213,7 @@ extension SimWorld {
         return true
     }
 
-    /// INV 2: a tombstone that an owner removes covers nothing that any machine of the cluster still has.
+    /// INV 2: when an owner collects a tombstone, no member still has a write that it covers.
     private func checkCollection(of name: ObjectName, at index: Int) throws(Violation) {
         self.mark(.tombstoneCollected)
         let others = self.members.filter { $0.index != index }
@@ -219,7 +221,7 @@ extension SimWorld {
         try self.oracle.onCollected(at: index, name: name, others: others)
     }
 
-    /// INV 9: what a node removes because it owns it no longer is on the disk of every owner.
+    /// INV 9: when a node removes a record that it no longer owns, every owner has that record on disk.
     func checkRemoval(_ request: StorageRequest, _ outcome: StorageOutcome, at index: Int) throws(Violation) {
         guard case .remove(_, let objects) = request, case .removed(let gone) = outcome else { return }
         for (object, isGone) in zip(objects, gone) where isGone {
@@ -230,7 +232,7 @@ extension SimWorld {
             }
             self.mark(.rangeRemoved)
             if let key = self.oracle.index(of: object.name) { self.handedOver[key, default: 0] += 1 }
-            // What has rotted before the comparison could be sent to nobody.
+            // A record that was corrupted before the comparison could not be sent to the owners.
             guard object.digest != nil else { continue }
             let receivers = owners.filter { $0 != index }
             guard !receivers.isEmpty else {
@@ -238,7 +240,8 @@ extension SimWorld {
             }
             try self.oracle.checkRemoval(
                 at: index, name: object.name,
-                // What rots behind the comparison is the disk's doing: the other owners have it, too.
+                // Ignore corruption after the comparison. It is not the node's fault, and the other owners have the
+                // record too.
                 receivers: receivers.map { ($0, self.nodes[$0].disk.madeSafe(object.name)) })
         }
     }

@@ -8,20 +8,20 @@ extension SimWorld {
         var planRandom = root.split("plan")
         var plan = SimulationPlan(options: options, random: &planRandom)
         var replicaRandom = root.split("replicas")
-        // Among all families it is one run in three, since it needs a cluster that is whole now and then.
+        // With all families enabled, only one run in three changes N, because that needs all nodes to be up at times.
         if options.faults.contains(.replicas), options.plantedBug?.isOfReplicas ?? true,
             !options.hasAllFaults || replicaRandom.chance(1, in: 3)
         {
             plan.drawReplicas(options, &replicaRandom)
         }
         var bucketRandom = root.split("buckets")
-        // A run that shows a planted mistake stays the run that it was.
+        // Runs with an injected bug skip the optional workloads, so that their seeds still expose the bug.
         plan.setsBuckets = bucketRandom.chance(1, in: 4) && options.plantedBug == nil
         var listRandom = root.split("listings")
         plan.lists = listRandom.chance(1, in: 4) && options.plantedBug == nil
         var clearRandom = root.split("clears")
         plan.clears = clearRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug == .clearTooLate
-        // Then whatever is deleted is deleted by a clear.
+        // In runs with clears, all deletes must come from a clear.
         if plan.clears { plan.deletePercent = 0 }
         var startRandom = root.split("start")
         if startRandom.chance(1, in: 4), plan.faults == [.membership], options.plantedBug == nil {

@@ -4,50 +4,51 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// Several clients that want one thing at about the same time, through any nodes: one of them may get it.
+/// Several clients that compete for one key at about the same time, through any nodes. At most one of them may win.
 struct Race {
-    /// What they run for.
+    /// The goal of the race.
     enum Prize {
-        /// To be the one that puts a value where there is none.
+        /// Create the key if it is absent.
         case first
-        /// To read a value and remove it.
+        /// Read the value and delete it.
         case token
-        /// One removes a value while another gives it a longer life: afterwards it is gone.
+        /// One client deletes the value while another rewrites it, as a TTL extension does. The value must end up
+        /// deleted.
         case removal
     }
 
-    /// One client.
+    /// One client in a race.
     struct Runner {
         let node: Int
         let id: RequestID
-        /// What was read, once it was; then what is there is being changed.
+        /// The context that the client has read. Once it is set, the client's next request is its write.
         var context: VersionVector?
-        /// How often it renews its hold before it writes, as a long script does.
+        /// How many times the client renews its lock before it writes, as a long script does.
         var renewals = 0
-        /// The life of its node in which it has read. It runs in that process, and ends with it.
+        /// The incarnation of the node in which the client read. The client runs in that process, and stops with it.
         var incarnation: UInt64 = 0
         var isOver = false
-        /// Whether it was told for certain what became of its wish.
+        /// Whether the client received a definite outcome.
         var isTold = false
     }
 
     let prize: Prize
     let name: ObjectName
     var runners: [Runner] = []
-    /// Whether what is run for was there before anybody asked for it.
+    /// Whether the race can start, which requires the contested value, if any, to be stored.
     var isOpen: Bool
-    /// The one that got it.
+    /// The index of the winning runner.
     var winner: Int?
-    /// How often nodes had decided with too few owners before it began.
+    /// The number of locks that had been granted by too few owners when the race began.
     let lockedByFew: UInt64
 }
 
 extension SimWorld {
-    /// The connection that answers to runners go to; no client has it.
+    /// The reserved connection number for responses to runners.
     static let raceConnection = UInt64.max - 1
     private static let raceTimeout = TimeSpan.seconds(1)
 
-    /// Begins the next race some time from now.
+    /// Schedules the next race after a random delay.
     func scheduleRace() {
         let number = self.races.count
         let prize: Race.Prize = [.first, .token, .removal][Int(self.raceRandom.below(3))]
@@ -57,7 +58,7 @@ extension SimWorld {
         else { return }
         var race = Race(prize: prize, name: name, isOpen: prize == .first, lockedByFew: self.lockedByFew)
         let start = TimeSpan.milliseconds(self.raceRandom.within(50...800))
-        // The value that is run for must be there first; most come together, and one a while later.
+        // The runners start after the contested value is written. Most start together, and some a little later.
         let count = prize == .removal ? 2 : 2 + Int(self.raceRandom.below(4))
         for runner in 0..<count {
             let node = Int(self.raceRandom.below(UInt64(self.plan.machineCount)))
@@ -74,7 +75,7 @@ extension SimWorld {
         if prize != .first { self.queue.schedule(.race(number, runner: -1), after: start) }
     }
 
-    /// A runner asks its node; -1 puts down what is run for.
+    /// Sends a runner's next request. Runner -1 writes the contested value.
     func onRace(_ number: Int, _ runner: Int) throws(Violation) {
         let race = self.races[number]
         if number == self.races.count - 1, self.isServing, runner <= 0 { self.scheduleRace() }
@@ -87,7 +88,7 @@ extension SimWorld {
                         id: RequestID(client: .max - UInt64(number), sequence: 0), name: race.name, seen: .overwrite,
                         value: ByteBuffer(string: "prize"), writes: .all, primaryWrites: .matching)))
         }
-        // A value that comes late could not be told from one that came back.
+        // Skip the race if the value is not stored yet, because a late write would look like a value that reappeared.
         guard race.isOpen else { return }
         let id = race.runners[runner].id
         let node = race.runners[runner].node
@@ -125,7 +126,7 @@ extension SimWorld {
         try self.feed(node, .client(address, request, timeout: Self.raceTimeout))
     }
 
-    /// A runner has its answer, which must be true at this moment.
+    /// Handles the response to a runner, and checks it against the race's current state.
     func onRaceAnswer(_ response: ClientResponse, to address: ReplyAddress) throws(Violation) {
         let number = Int(address.request >> 8)
         let runner = Int(address.request & 0xFF)
@@ -166,7 +167,7 @@ extension SimWorld {
         self.races[number].winner = runner
     }
 
-    /// Once both were told that they were done, the value is gone, in whichever order that was.
+    /// Checks that the value is deleted once both runners have a definite outcome, in either order.
     private func checkRemoved(_ race: Race) throws(Violation) {
         guard race.runners.allSatisfy(\.isTold), self.isDecidedOnce(since: race.lockedByFew) else { return }
         var merged = Siblings()
@@ -177,8 +178,9 @@ extension SimWorld {
         }
     }
 
-    /// Whether at most one side of a partition could write meanwhile. Where both can, each goes on alone, and what they did is merged; so it is
-    /// where most owners are dead and come back after the others have gone on without them.
+    /// Whether at most one side of a partition could write since the count `lockedByFew` was taken. Otherwise each side
+    /// proceeds alone, and their writes are merged later. That also happens if most owners are down and return after
+    /// the others have continued without them.
     func isDecidedOnce(since lockedByFew: UInt64) -> Bool {
         guard self.lockedByFew == lockedByFew else { return false }
         return !self.plan.faults.contains(.network)

@@ -7,7 +7,7 @@ import GyreStorage
 import GyreWire
 import NIOCore
 
-/// Operators raise and lower N while clients go on.
+/// Operators raise and lower N while clients keep working.
 extension SimWorld {
     /// N, once all nodes agree.
     var replicas: Int {
@@ -19,7 +19,7 @@ extension SimWorld {
         self.plan.replicaChoices[Int(self.faultRandom.below(UInt64(self.plan.replicaChoices.count)))]
     }
 
-    /// An operator wants another N in the place of what was wanted before; now and then two do at the same moment.
+    /// Requests a new N, replacing any pending request. Sometimes two operators do so at the same moment.
     func changeReplicas() {
         self.operatorRequests.removeAll { if case .replicas = $0 { true } else { false } }
         for _ in 0..<(self.faultRandom.chance(1, in: 3) ? 2 : 1) {
@@ -27,7 +27,7 @@ extension SimWorld {
         }
     }
 
-    /// Asks for another N just when a node proposes something, so that the two proposals meet.
+    /// Requests a new N just as a node proposes a ring change, so that the two proposals conflict.
     func rivalProposal(_ step: RingStep, at index: Int) {
         guard self.plan.faults.contains(.replicas), self.injectsFaults else { return }
         if step == .proposalsUnited, self.nodes[index].incarnation?.node.ringState.nextReplicas != nil {
@@ -40,7 +40,7 @@ extension SimWorld {
         }
     }
 
-    /// A node reads by another ring.
+    /// Handles a node's switch to a new ring: counts changes of N, and checks that the quorums still overlap.
     func noteReplicas(at index: Int) throws(Violation) {
         guard let incarnation = self.nodes[index].incarnation, incarnation.node.ringState.replicas != nil else {
             return
@@ -55,8 +55,9 @@ extension SimWorld {
         }
     }
 
-    /// INV 5 when reads move to a ring with another N: any R of its owners have one among them with each write that a read must meet. Clients
-    /// would seldom find out, since the hand-over brings the rest a moment later.
+    /// Checks INV 5 when reads switch to a ring with a different N: any R of the new owners must include one with each
+    /// write that reads must see. Clients would seldom detect a violation, because the handover completes a moment
+    /// later.
     private func checkOverlap(of key: Int, at index: Int, replicas: Int) throws(Violation) {
         let name = self.workload.names[key]
         var records: [NaiveRecord] = []
@@ -75,10 +76,11 @@ extension SimWorld {
         }
     }
 
-    /// What a machine is started with. Once N was changed, its own setting may be anything.
+    /// The quorum settings with which a machine starts. Once the ring records N, the machine's own setting may have any
+    /// value.
     func settings(of machine: SimNode) throws(QuorumError) -> Quorum {
         var replicas = self.plan.replicas
-        // A new node in a gentle run may begin a cluster of its own, which has to have the same N to merge.
+        // In a gentle run, a new node may found its own cluster, which needs the same N in order to merge.
         if self.plan.faults.contains(.replicas),
             Self.keepsReplicas(machine)
                 || machine.disk.recovered.ring == nil && !self.plan.isGentle
@@ -98,7 +100,7 @@ extension SimWorld {
         return (try? RingState(decoding: &reader))?.replicas != nil
     }
 
-    /// Whether the handshake of a node is taken, as far as N goes.
+    /// Whether two nodes' values of N allow them to complete a handshake.
     func isWelcome(_ from: Int, at to: Int) -> Bool {
         guard let mine = self.nodes[to].incarnation?.node.handshakeReplicas,
             let yours = self.nodes[from].incarnation?.node.handshakeReplicas
@@ -106,9 +108,10 @@ extension SimWorld {
         return SettingsRefusal(address: self.nodes[to].address, mine: ("", 0, mine), yours: ("", 0, yours)) == nil
     }
 
-    // MARK: - Mistakes made on purpose
+    // MARK: - Injected bugs
 
-    /// Tells an owner that stays that another one has the same, without asking that one; false for any other message.
+    /// The injected bug `stayUncompared`: tells a remaining owner that its peer has the same data, without asking that
+    /// peer. Returns false for any other message.
     func answersUncompared(_ message: PeerMessage, from: Int, to: Int) -> Bool {
         guard self.options.plantedBug == .stayUncompared, case .exchange(let tag, let step, let index, .root) = message,
             let incarnation = self.nodes[from].incarnation, incarnation.node.ringState.nextReplicas != nil,
@@ -123,7 +126,7 @@ extension SimWorld {
         return true
     }
 
-    /// A put with the W of the smaller N in both rings.
+    /// The injected bug `keepOldWrites`: makes a put use the W of the smaller N in both rings.
     func weakened(_ request: ClientRequest, at index: Int) -> ClientRequest {
         guard self.options.plantedBug == .keepOldWrites, case .write(.put(var put)) = request, put.writes == .standard,
             let state = self.nodes[index].incarnation?.node.ringState, let old = state.replicas,
@@ -135,7 +138,7 @@ extension SimWorld {
 }
 
 extension Failure {
-    /// Whether it is about what was asked, or by whom, and not about the cluster.
+    /// Whether the failure is caused by the request or its user, rather than by the state of the cluster.
     var isOfRequest: Bool {
         switch self {
         case .badRequest, .denied, .tooLarge, .exists, .readOnly, .longList, .lockBusy, .conflict: true

@@ -9,56 +9,55 @@ import GyreStorage
 import GyreWire
 import NIOCore
 
-/// A whole cluster with its clients, links, disks and clocks, driven by one queue of events on one thread.
+/// A whole cluster with its clients, links, disks and clocks, driven by one event queue on one thread.
 ///
-/// Everything random comes from streams split off the seed, one a concern, so that a new draw in one does not shift the
-/// others. A class only because its nodes cannot be copied; confined to the thread that runs it.
+/// Each concern has its own random stream split from the seed, so that a new draw in one does not shift the others.
+/// This is a class only because its nodes are noncopyable. It is confined to the thread that runs it.
 final class SimWorld {
     /// How often a node gets a tick.
     static let tickInterval = TimeSpan.milliseconds(10)
 
-    /// What was asked for.
+    /// The fixed parameters of the run.
     let options: SimulationOptions
-    /// What the seed drew.
+    /// The parameters drawn from the seed.
     var plan: SimulationPlan
-    /// What is due.
+    /// The scheduled events.
     var queue = EventQueue<WorldEvent>()
-    /// Who hears whom.
+    /// The latencies and faults of the network.
     var links: LinkModel
-    /// Who is connected to whom.
+    /// The open connections between nodes.
     var connections: Connections
-    /// The machines.
     var nodes: [SimNode] = []
     /// The index of each machine in `nodes`.
     var indexByID: [NodeID: Int] = [:]
     private var indexByAddress: [PeerAddress: Int] = [:]
-    /// What clients do.
+    /// Generates the clients' operations.
     var workload: Workload
     /// Every client operation so far.
     var operations: [ClientOperation] = []
-    /// Checks everything.
+    /// Checks all records and replies against the history of writes.
     var oracle: Oracle
     /// Draws faults.
     var faultRandom: SeededRandom
-    /// Draws everything between nodes that is no fault: handshakes, client latencies.
+    /// Draws the timings that are not faults, such as handshakes and client latencies.
     var random: SeededRandom
     /// Draws the restarts of an upgrade.
     var upgradeRandom: SeededRandom
     /// Draws changes of buckets.
     var bucketRandom: SeededRandom
-    /// Draws how long news of clocks is on its way, apart from everything else.
+    /// Draws the latencies of clock messages, separately from all other draws.
     var clockRandom: SeededRandom
-    /// Draws listings, apart from everything else.
+    /// Draws listings, separately from all other draws.
     var listRandom: SeededRandom
-    /// The clear that a client has under way, and what draws clears.
+    /// The bucket clear in progress, if any.
     var clearing: Clearing?
     var clearRandom: SeededRandom
-    /// Clients that want one thing at the same time, and what draws them.
+    /// All races between clients so far.
     var races: [Race] = []
     var raceRandom: SeededRandom
-    /// How often nodes whose lives are over had held an object at too few owners.
+    /// The number of locks that earlier incarnations of the nodes obtained from too few owners.
     var lockedByFewBefore: UInt64 = 0
-    /// What Redis clients have done.
+    /// The history of the Redis clients.
     var redis: RedisHistory
     /// The clients of the strict workload.
     var strictClients: StrictClients?
@@ -68,68 +67,68 @@ final class SimWorld {
     var modeRandom: SeededRandom
     /// Holds and drops messages while a schedule runs.
     var messageFilter: MessageFilter?
-    /// What the injected bugs in the ballots remember.
+    /// The state of the injected ballot bugs.
     var ballotBugs = BallotBugState()
     /// Prints what happens to one key.
     var trace: KeyTrace?
     /// Counts the messages between nodes during a trial.
     var tally: MessageTally?
-    /// What operators do with users.
+    /// The operators' changes to users.
     var users: SimUsers
     /// Keys that some client has tried to delete.
     var keysDeleted: Set<Int> = []
-    /// By bucket: the latest version that a client was told of.
+    /// The merge of all acknowledged changes to each bucket.
     var acknowledgedBuckets: [BucketName: BucketRecord] = [:]
-    /// What happened.
+    /// The hash of everything that has happened in the run.
     var hash = TraceHash()
-    /// How many events were taken.
+    /// The number of events processed.
     var events: UInt64 = 0
-    /// What was met.
+    /// How often each coverage mark was reached.
     var marks: [CoverageMark: UInt64] = [:]
-    /// Whether clients go on.
+    /// Whether clients keep sending requests.
     var isServing = false
     /// Whether clients work without faults for the moment.
     var isCalm = false
-    /// Counts partitions, so that an old one's end does not end a new one.
+    /// Counts network partitions, so that the scheduled end of an old one does not end a new one.
     var partitionNumber: UInt64 = 0
-    /// Counts the answers to the reads that the end of a run demands: since the last round, and how many were refused.
+    /// The numbers of final reads that are still pending, and that were refused.
     var finalReads = (pending: 0, refused: 0)
-    /// What operators want and have not got yet.
+    /// The operator requests that are not complete yet.
     var operatorRequests: [OperatorRequest] = []
-    /// How often each point of a change of the ring was passed.
+    /// How often each ring change step was reached.
     var steps: [RingStep: UInt64] = [:]
-    /// The points at which a node ended in this run.
+    /// The ring change steps at which a node has crashed in this run.
     var stepsCrashed: [RingStep] = []
 
-    /// By key: the writes acknowledged so far, with the W each had and the disks that had it.
+    /// The acknowledged writes of each key. `acknowledgedCopies` has the number of disks that had each write.
     var acknowledged: [[Acknowledged]]
     var acknowledgedCopies: [UInt64: Int] = [:]
-    /// The node whose disk is lost or rots in this run, once one was chosen: more than one at a time is more than N − 1
-    /// copies can bear.
+    /// The only node whose disk may be lost or corrupted in this run. The replicas cannot tolerate damage to more than
+    /// one disk at a time.
     var victim: Int?
-    /// By key: how often a node has removed it after handing it over.
+    /// For each key, how often a node has removed it after handing it over.
     var handedOver: [Int: Int] = [:]
-    /// Keys whose record rotted on the victim's disk.
+    /// The keys whose records were corrupted on the victim's disk.
     var rotted: Set<Int> = []
     /// Whether the victim's disk was lost as a whole.
     var hasLostDisk = false
-    /// Messages that a planted mistake sent elsewhere.
+    /// The messages that an injected bug has redirected.
     var redirections: [RedirectionKey: Redirection] = [:]
-    /// By the nodes it went from and to: the last write handed on, where a planted mistake hands it on again.
+    /// The last write forwarded between each pair of nodes, which the injected bug `forwardAgain` resends.
     var handedOn: [[Int]: ByteBuffer] = [:]
-    /// The list of tombstones that was sent last, where a planted mistake sends it in the name of others.
+    /// The last tombstone list that was sent, which the injected bug `collectUnasked` reuses for other nodes.
     var listed: (round: UInt64, marks: [TombstoneMark])?
-    /// What a scenario is told: the answers by operation, and what nodes reported. Nil where nobody reads along.
+    /// The responses and node events recorded for a scenario or test. Nil if they are not needed.
     var told: Told?
-    /// Where there are other regions: what a node wants of its links, and what its disk writes.
+    /// Hooks for multi-region runs. `onLink` receives a node's link effects, and `onWritten` its disk writes.
     var onLink: ((Int, LinkEffect) throws(Violation) -> Void)?
     var onWritten: ((Int, StorageRequest, StorageOutcome) -> Void)?
     private var effects: [NodeEffect] = []
     var arrivals: [Instant] = []
-    /// By the nodes it goes from and to: when the last message on its way arrives.
+    /// The arrival time of the last message in flight, for each sender and receiver.
     var lastArrivals: [Instant] = []
 
-    /// A world with a given plan, whose clients use the given keys; each 1 to 4,096 bytes long and unlike all others.
+    /// Creates a world with the given plan. The clients' `keys` must be distinct, and 1 to 4,096 bytes long.
     init(options: SimulationOptions, plan: SimulationPlan, keys: [String], bucketRandom: SeededRandom) {
         self.options = options
         let root = SeededRandom(seed: options.seed)
@@ -174,7 +173,7 @@ final class SimWorld {
         self.indexNodes()
     }
 
-    /// Takes events until none is due by `limit`, or `isDone` holds after one of them.
+    /// Processes events until none is due by `limit`, or until `isDone` is true.
     func run(until limit: Instant, isDone: () -> Bool = { false }) throws(Violation) {
         while !isDone(), let event = self.queue.next(until: limit) {
             self.events += 1
@@ -183,13 +182,13 @@ final class SimWorld {
         }
     }
 
-    /// The same, and the clock shows `time` afterwards.
+    /// Processes all events up to `time`, and then advances the clock to `time`.
     func run(to time: Instant) throws(Violation) {
         try self.run(until: time)
         self.queue.pass(to: time)
     }
 
-    /// Makes an event happen, or keeps it for later.
+    /// Processes an event, or defers it if its process or disk is stalled.
     func take(_ event: WorldEvent) throws(Violation) {
         if self.hangs(event) || self.postpones(event) { return }
         switch event {
@@ -249,7 +248,7 @@ final class SimWorld {
 
     // MARK: - Nodes
 
-    /// Gives `input` to a running node and carries out what it wants.
+    /// Gives `input` to a running node, and performs the resulting effects.
     func feed(_ index: Int, _ input: NodeInput) throws(Violation) {
         let machine = self.nodes[index]
         guard let incarnation = machine.incarnation else { return }
@@ -258,7 +257,7 @@ final class SimWorld {
         self.effects.removeAll(keepingCapacity: true)
         incarnation.node.step(
             input, at: machine.clocks(at: self.queue.now), random: &incarnation.random, into: &self.effects)
-        // The check visits every operation in flight, of which a trial has too many to repeat it after each step.
+        // This check visits every operation in flight. A trial has too many for every step, so it checks only on ticks.
         if isTick || !self.plan.usesServerDefaults, let wrong = incarnation.node.checkInvariants() {
             throw Violation("INV 16", "on node \(index): \(wrong)")
         }
@@ -267,7 +266,7 @@ final class SimWorld {
         if case .peerDown(let node) = input { machine.incarnation?.redis?.service.onPeerDown(node) }
     }
 
-    /// Begins a life of a node from what its disk holds.
+    /// Starts a new incarnation of a node from the contents of its disk.
     func start(_ index: Int) throws(Violation) {
         let machine = self.nodes[index]
         guard machine.incarnation == nil, machine.role == .member, machine.sickness != .absence else { return }
@@ -284,7 +283,7 @@ final class SimWorld {
             recovered.mayHaveForgotten = true
             recovered.isAuthorUnused = true
         }
-        // A new author ID would hide the planted bugs that forget dots.
+        // A new author ID would hide the injected bugs that forget dots.
         if self.options.plantedBug != nil { recovered.isAuthorUnused = true }
         var known: [MemberRecord] = []
         if let bytes = recovered.members {
@@ -306,7 +305,7 @@ final class SimWorld {
         record.note(format: self.announcedFormat(of: machine), disk: machine.diskFormat)
         do {
             var options = self.plan.nodeOptions(quorum: try self.settings(of: machine))
-            // One that comes later could take itself for a cluster where it meets nobody; where nothing goes wrong it may try.
+            // A late node that finds no peer could found its own cluster. That is allowed only in gentle runs.
             options.membership.formsCluster = machine.isLate ? self.plan.isGentle && !machine.isHeld : !machine.isHeld
             let node = try Node(
                 options: options, me: record, seeds: seeds, known: known, recovered: recovered,
@@ -324,7 +323,7 @@ final class SimWorld {
         self.queue.schedule(.tick(node: index, incarnation: machine.incarnationNumber), after: Self.tickInterval)
     }
 
-    /// Ends the life of a node at once, and with `losingPower` forgets what its disk had not synced.
+    /// Stops a node immediately. With `losingPower`, its disk may also lose unsynced writes.
     func stop(_ index: Int, losingPower: Bool) throws(Violation) {
         let machine = self.nodes[index]
         guard let incarnation = machine.incarnation else { return }
@@ -434,7 +433,7 @@ final class SimWorld {
         let machine = self.nodes[index]
         let request = self.withBallotBug(self.misread(request, at: index), at: index)
         if request.isRead {
-            // What comes back may be old already: answers of one group of reads wait for the last of them.
+            // The result may be stale when it arrives, because the replies of a group of reads wait for the last one.
             let (before, rest) = machine.disk.drawRead()
             self.queue.schedule(
                 .diskRead(node: index, incarnation: machine.incarnationNumber, request, rest: rest), after: before)

@@ -6,7 +6,6 @@ import NIOCore
 
 /// One operation of a simulated client, from its first attempt to its end.
 struct ClientOperation: Sendable {
-    /// What it does.
     enum Kind: Sendable {
         case put(write: UInt64)
         case delete
@@ -17,15 +16,13 @@ struct ClientOperation: Sendable {
         case access
     }
 
-    /// The client; nil for the reads that the end of a run demands.
+    /// The client, or nil for the final reads of a run.
     let client: Int?
-    /// What it does.
     let kind: Kind
     /// The key's index.
     let key: Int
-    /// What is asked.
     let request: ClientRequest
-    /// The node asked.
+    /// The index of the node that receives the request.
     let node: Int
     /// Counts the attempts; 1 for the first.
     var attempt = 1
@@ -33,36 +30,36 @@ struct ClientOperation: Sendable {
     var isOver = false
     /// Whether some attempt may have taken effect although it was not acknowledged.
     var isUncertain = false
-    /// Whether the attempt came to a machine that does not run.
+    /// Whether the current attempt reached a machine that was down.
     var isUnheard = false
-    /// Writes of the key acknowledged before this began, with the W each had.
+    /// The writes of the key that were acknowledged before this operation began.
     var before: [Acknowledged] = []
-    /// How many puts of the key had come to a disk before this began.
+    /// The number of puts of the key that had reached a disk before this operation began.
     var putsBefore = 0
-    /// How often the key had been handed over before this began.
+    /// How often the key had been handed over before this operation began.
     var handedOverBefore = 0
-    /// What an acknowledged delete must have removed, by its context.
+    /// The writes that a delete's context covers, which it must have removed once it is acknowledged.
     var declared = BitSet()
-    /// The listing that this is a page of.
+    /// The listing to which this page request belongs.
     var listing: Listing?
-    /// As whom it is asked; nil for one who may do everything.
+    /// The user who sends the request. Nil means unrestricted access.
     var user: UserName?
-    /// What it takes away from a user.
+    /// The rights that the operation revokes.
     var takes: [SimRight] = []
 }
 
-/// What one client remembers.
+/// The state of one simulated client.
 struct SimClient: Sendable {
-    /// Draws for this client.
+    /// The client's own random stream.
     var random: SeededRandom
-    /// The client's number in request identities.
+    /// The client's number in request IDs.
     let id: UInt64
     /// Counts its writes.
     var sequence: UInt64 = 0
-    /// By key: contexts that gets returned, newest last.
+    /// The contexts that gets have returned for each key, newest last.
     var contexts: [[VersionVector]]
 
-    /// The most contexts remembered of one key.
+    /// The maximum number of contexts remembered per key.
     static let contextsMax = 4
 
     /// Remembers a context.
@@ -72,13 +69,12 @@ struct SimClient: Sendable {
     }
 }
 
-/// Draws what clients do.
+/// Generates the clients' random operations.
 struct Workload: Sendable {
     /// The objects that all clients share.
     let names: [ObjectName]
-    /// The clients.
     var clients: [SimClient]
-    /// Counts the writes of all clients; a write's number is unique and its value begins with it.
+    /// Counts the writes of all clients. Each write's value begins with its unique number.
     private var writes: UInt64 = 0
     private let plan: SimulationPlan
 
@@ -106,7 +102,7 @@ struct Workload: Sendable {
         return TimeSpan(nanoseconds: self.clients[client].random.within(mean / 4...mean * 7 / 4))
     }
 
-    /// The next operation of `client`. Marks say what is rare about it.
+    /// Draws the next operation of `client`, and counts its coverage marks in `marks`.
     mutating func drawOperation(_ client: Int, marks: inout [CoverageMark: UInt64]) -> ClientOperation {
         let key = Int(self.clients[client].random.below(UInt64(self.names.count)))
         let node = Int(self.clients[client].random.below(UInt64(self.plan.machineCount)))
@@ -141,7 +137,7 @@ struct Workload: Sendable {
             node: node)
     }
 
-    /// Half of all operations let no fallback count, so that what they promise can be checked.
+    /// Half of the gets and puts exclude fallback nodes, so that their quorum guarantees can be checked.
     private mutating func drawPrimaries(_ client: Int) -> QuorumSize {
         guard self.plan.isSloppy else { return .standard }
         return self.clients[client].random.chance(1, in: 2) ? .matching : .standard
@@ -170,7 +166,7 @@ struct Workload: Sendable {
 }
 
 extension QuorumSize {
-    /// How many of so many replicas it asks for.
+    /// The number of replicas that this size requires when N is `replicas`.
     func count(of replicas: Int, standard: Int) -> Int {
         switch self {
         case .standard: standard

@@ -3,25 +3,26 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Everything that can be due in a world. `incarnation` says which life of a node is meant; a later one does not get it.
+/// The events that can be scheduled in a world. An event with an `incarnation` is dropped if its node has restarted
+/// since.
 enum WorldEvent {
-    /// Time passes for a node.
+    /// A node's periodic tick.
     case tick(node: Int, incarnation: UInt64)
     /// A frame arrives over connection number `connection` of the pair.
     case frame(from: Int, to: Int, connection: UInt64, ByteBuffer)
-    /// A handshake is over.
+    /// A handshake completes.
     case connect(from: Int, to: Int, fromIncarnation: UInt64)
     /// One end notices that a connection is gone.
     case disconnect(at: Int, from: Int, connection: UInt64)
     /// A node has closed its connection to another one.
     case closed(at: Int, to: Int, incarnation: UInt64)
-    /// A disk looks at what is asked, and its answer arrives after `rest`.
+    /// A disk performs a read. Its reply arrives after `rest`.
     case diskRead(node: Int, incarnation: UInt64, StorageRequest, rest: TimeSpan)
     /// The answer to a read arrives.
     case diskAnswer(node: Int, incarnation: UInt64, StorageReply)
-    /// The queue of a disk is written.
+    /// A disk writes its queued requests.
     case diskWrite(node: Int, incarnation: UInt64)
-    /// What a disk has written is synced.
+    /// A disk finishes syncing its writes.
     case diskSync(node: Int, incarnation: UInt64)
     /// A request arrives at a node.
     case request(operation: Int, attempt: Int, node: Int)
@@ -29,7 +30,7 @@ enum WorldEvent {
     case response(operation: Int, ClientResponse)
     /// A client starts its next operation.
     case clientWakes(Int)
-    /// A client has waited long enough.
+    /// A client's request times out.
     case clientTimeout(operation: Int, attempt: Int)
     /// A fault of this family strikes.
     case fault(FaultClass)
@@ -45,19 +46,19 @@ enum WorldEvent {
     case mend(number: UInt64)
     /// A node starts.
     case start(node: Int)
-    /// A runner of a race goes on.
+    /// A runner in a race takes its next step.
     case race(Int, runner: Int)
-    /// Redis clients do something.
+    /// The Redis clients send their next commands.
     case redisClient
     /// A client of the strict workload sends its next request, unless it has done so since `turn`.
     case strictClient(Int, turn: Int)
-    /// A backup, or a client of the backup workload, goes on.
+    /// A backup, or a client of the backup workload, takes its next step.
     case backup(() throws(Violation) -> Void)
     /// An operator switches the mode of the Redis database.
     case modeSwitch
-    /// The Redis layer of a node goes on.
+    /// The Redis layer of a node runs a deferred task.
     case redis(node: Int, incarnation: UInt64, () throws(Violation) -> Void)
-    /// An operator asks for something, again if need be.
+    /// An operator sends or repeats a request.
     case operatorSpeaks(OperatorRequest)
     /// The clients' phase ends.
     case heal
