@@ -330,8 +330,8 @@ package final class NodeConnection {
                 return self.end(
                     "\(self.address.place) uses protocol version \(version), which this client does not support")
             }
-            // Do not set `wasRefused`. An answer from another cluster does not prove that the expected member is
-            // running.
+            // Leave `wasRefused` false. Callers take a refusal as proof that the member is running, but this answer
+            // came from another cluster.
             if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
             self.decoder.completeHandshake()
             self.format = FormatVersion(rawValue: version)

@@ -148,7 +148,7 @@ extension MemberListing {
 }
 
 extension Failure {
-    /// Why a key cannot be used as a counter or a collection, for every protocol except Redis.
+    /// Converts a `KeyError` to the failure that clients of every protocol except Redis receive.
     package init(_ error: KeyError) {
         self =
             switch error {

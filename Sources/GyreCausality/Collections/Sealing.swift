@@ -10,7 +10,7 @@ package struct SealingRule: Sendable {
     /// From this size on, the elements that any region adds to a list belong to the region that seals it.
     var claimedBytes: Int { self.longBytes / 16 }
 
-    /// Creates the rule that a server uses.
+    /// Creates a rule with the default sizes.
     package init() {}
 
     /// Whether a collection is to be sealed before it is written.

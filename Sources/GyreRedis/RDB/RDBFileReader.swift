@@ -171,7 +171,7 @@ package struct RDBFileReader {
         self.isOver = true
     }
 
-    /// Whether the rest of the file is an end mark and nothing else.
+    /// Whether only the hexadecimal delimiter of a streamed snapshot remains in the file.
     private mutating func readEndMark() throws -> Bool {
         guard try self.decoder.input.has(Self.endMarkBytes) else { return false }
         let mark = try self.decoder.input.bytes(Self.endMarkBytes)

@@ -50,7 +50,7 @@ enum WorldEvent {
     case race(Int, runner: Int)
     /// The Redis clients send their next commands.
     case redisClient
-    /// A client of the strict workload sends its next request, unless it has done so since `turn`.
+    /// Wakes a client of the strict workload. The event is ignored unless `turn` is still the client's current turn.
     case strictClient(Int, turn: Int)
     /// A backup, or a client of the backup workload, takes its next step.
     case backup(() throws(Violation) -> Void)
