@@ -14,7 +14,8 @@ package struct HistoryOperation: Equatable, Sendable {
         case unknown(isFenced: Bool)
     }
 
-    /// Selects the nodes on which a no-op write, such as a `DEL` that returns 0, fences an operation.
+    /// A later write that changes nothing, such as a `DEL` that returns 0, can also fence an operation whose outcome is
+    /// unknown. This selects the nodes through which such a write counts: none, one or any.
     package enum NoOpFence: Hashable, Sendable {
         case noNode
         /// A plain `SET` leaves no promise, so only the node that received it knows that it has failed.

@@ -35,7 +35,8 @@ package struct Inquiry: Hashable, Sendable {
         package static let userTable = Self(rawValue: 20)
         /// The names of all users, removed ones too, for a restore.
         package static let knownUsers = Self(rawValue: 21)
-        /// `KeyCounts` of one bucket, for `DBSIZE`. The node itself answers, and not in JSON.
+        /// The key counts of one bucket, for `DBSIZE`. The shell passes this inquiry to `Node`, which answers with an
+        /// encoded `KeyCounts` instead of JSON.
         package static let keyCounts = Self(rawValue: 16)
 
         /// The links to other regions.

@@ -54,8 +54,8 @@ package struct UsageSummary: Sendable {
     package let nodes: [Node]
     /// Whether the figures include every partition.
     package let isComplete: Bool
-    /// Whether `keys`, `expiring` and `bytes` cover all partitions, and the owners of each partition have the same
-    /// keys.
+    /// Whether `keys`, `expiring` and `bytes` are exact: they cover all partitions, the responding owners of each
+    /// partition agree, and no node has pooled buckets under `(others)`.
     package let isExact: Bool
     /// The reasons why the figures may be incomplete or inexact, one sentence each.
     package let warnings: [String]

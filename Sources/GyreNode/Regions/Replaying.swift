@@ -10,7 +10,8 @@ struct PendingReplay {
     enum Stage {
         /// The record is a whole journal, and has not been merged.
         case beforeMerge(Siblings)
-        /// The record is a tail that does not continue the local journal, which ends at the given mark.
+        /// The store refused the record, because it has only the last entries of a journal and they do not continue the
+        /// local one. `behind` marks where the local journal ends.
         case afterRefusal(Siblings, behind: JournalMark)
         /// The record has been merged and replicated.
         case afterMerge

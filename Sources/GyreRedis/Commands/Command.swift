@@ -77,7 +77,7 @@ package final class Command: Sendable {
         case client(@Sendable (Arguments, Client) throws -> Reply?)
         /// Sends its own requests to the node, outside of a transaction.
         case server(@Sendable (Arguments, Client) throws -> Job)
-        /// Runs a script, which pauses the execution.
+        /// Runs a script asynchronously. The command's `Execution` is paused while the script runs.
         case script(Script.Kind)
         /// Publishes a message after the preceding writes have finished.
         case publish

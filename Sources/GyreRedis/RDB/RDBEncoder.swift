@@ -11,7 +11,8 @@ package struct RDBEncoder {
     package var bytes = ByteBuffer()
     /// The lowest RDB version that can represent everything written so far.
     package private(set) var version = RDBVersion.oldest
-    /// Whether a stream has a value with one of the two lengths that older and newer servers encode differently.
+    /// Whether the output depends on the target server, because a stream written so far has an element whose length
+    /// older and newer servers encode differently (see `ListpackWriter`).
     package internal(set) var isAmbiguous = false
     /// The RDB version of the target server. Stream counters are omitted if it does not support them. TTLs are never
     /// omitted.

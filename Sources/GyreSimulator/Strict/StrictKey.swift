@@ -16,7 +16,8 @@ struct StrictKey: Hashable {
         /// an acknowledged write.
         case mixedQuorums
         case counter
-        /// A list whose elements are padded to this length, so that it becomes a journal or a long list.
+        /// A list whose elements are padded to `elementBytes`, so that it grows large enough to be stored as a journal
+        /// or, with larger elements, in segments.
         case list(elementBytes: Int)
     }
 

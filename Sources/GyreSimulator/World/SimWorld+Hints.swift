@@ -2,7 +2,8 @@ import GyreStorage
 
 /// Checks the disks' hint operations.
 extension SimWorld {
-    /// Checks INV 10, and counts the coverage marks for hints.
+    /// Checks that a delivered hint is dropped only after its writes are on a replica's disk (INV 10). Also counts the
+    /// hint events that the run has exercised.
     func checkHintWork(_ request: StorageRequest, _ outcome: StorageOutcome, at index: Int) throws(Violation) {
         guard case .hint(_, let hint) = request else { return }
         switch (hint, outcome) {
