@@ -107,7 +107,7 @@ package struct Backup: Sendable {
         }
     }
 
-    /// Claims a name for the backup. Returns the result of `calmStatus`, from whose clock the name is derived.
+    /// Claims a name for the backup, derived from the cluster time. Returns the status that supplied that time.
     private func claimName(in destination: BackupDestination, for owner: String, _ copy: ClusterCopy) async throws
         -> ClusterStatus
     {

@@ -68,7 +68,7 @@ final class BackupAudience: Sendable {
 }
 
 extension MemberAnswer {
-    /// Why the member did not answer; nil if it did.
+    /// The error that kept the member from answering, or nil if it answered.
     var failure: GyreError? {
         if case .failure(let error) = self.result { error } else { nil }
     }

@@ -54,7 +54,7 @@ struct BackupBase {
                 guard receipt.hasManifest, receipt.owner == self.owner else { continue }
                 return try self.destination.manifest(of: name, receipt)
             } catch {
-                // An older backup can serve as the base instead. The rotation reports unreadable backups.
+                // Skip an unreadable backup, because an older one can serve as the base. `Rotation` reports it.
                 guard !error.isStoreFailure else { throw error }
             }
         }

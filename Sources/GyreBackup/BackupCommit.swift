@@ -37,7 +37,8 @@ extension BackupDestination {
         let present = try self.dataFiles()
         for file in manifest.distinctFiles {
             try self.checkSize(of: file, in: present)
-            // Skip files without a tag: this backup has read or written them, and only a reread could show a change.
+            // Skip files without a `FileTag`. This backup has read or written them, and only a reread could show a
+            // change.
             guard present[file.name]?.tag != nil else { continue }
             manifest.tags[file.name] = try self.check(file, tag: manifest.tags[file.name], in: present)
         }
@@ -53,7 +54,7 @@ extension BackupDestination {
             try self.store.remove(receiptPath)
             throw error
         }
-        // The backup is complete even if these fail. The rotation removes the checkpoint or reports the failure.
+        // The backup is complete even if these removals fail. `Rotation` removes the checkpoint or reports the failure.
         try? self.store.remove("\(folder)/\(BackupNames.marker(of: receipt.owner))")
         try? self.store.remove(BackupNames.path(ofDataFile: BackupNames.checkpoint(of: receipt.owner)))
     }

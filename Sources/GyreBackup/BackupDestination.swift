@@ -86,7 +86,7 @@ package struct BackupDestination: Sendable {
         return manifest
     }
 
-    /// The names of the data files that the checksums of a backup list.
+    /// The names of the data files that are listed in a backup's checksum file.
     func listedFiles(of backup: String) throws(BackupError) -> [String] {
         let text = String(buffer: try self.store.read("\(backup)/\(BackupNames.checksums)", range: nil))
         return text.split(separator: "\n").map { String($0.split(separator: "/").last ?? "") }
@@ -112,8 +112,8 @@ package struct BackupDestination: Sendable {
     /// All files in the folder of data files, by name.
     func dataFiles() throws(BackupError) -> [String: StoredFile] { try self.store.files(in: BackupNames.files) }
 
-    /// Checks that a data file is unchanged, and returns its current tag. The file is read and hashed unless its tag
-    /// still equals `tag`.
+    /// Checks that a data file is unchanged, and returns its current `FileTag`. The file is read and hashed unless its
+    /// tag still equals `tag`.
     func check(_ file: Manifest.File, tag: FileTag?, in present: [String: StoredFile]) throws(BackupError) -> FileTag? {
         try self.checkSize(of: file, in: present)
         let found = present[file.name]?.tag

@@ -57,7 +57,8 @@ package struct BackupLocation: Sendable {
 
     var isS3: Bool { if case .s3 = self.kind { true } else { false } }
 
-    /// Opens the destination. If the location is the folder of one backup, the result has its name and the enclosing destination.
+    /// Opens the destination. If the location is the folder of one backup, returns the enclosing destination and that
+    /// backup's name.
     package func open() throws -> (destination: BackupDestination, backup: String?) {
         switch self.kind {
         case .directory(let store):

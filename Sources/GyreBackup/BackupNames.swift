@@ -84,7 +84,7 @@ enum BackupNames {
         return Self.isBackup(parts[0]) && !parts[1].isEmpty && parts[1].utf8.allSatisfy(Self.isDigit)
     }
 
-    /// The first part of `START-BACKUP-HASH.keys` or `.records`.
+    /// The part `START` of a name of the form `START-BACKUP-HASH.keys` or `.records`; nil for any other name.
     private static func start(ofDataFile name: String) -> Substring? {
         guard let parts = Self.parts(name[...]), parts.count == 3, Self.isBackup(parts[1]),
             Self.isHexadecimal(parts[2], digits: 32)

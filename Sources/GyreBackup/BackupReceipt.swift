@@ -50,7 +50,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     var manifestHash: String?
     /// The longest time for which a node held back writes, rounded up; nil before format 7.
     package var pauseMilliseconds: UInt64?
-    /// How many attempts the cut took; 0 without a cut, and nil before format 7.
+    /// The number of attempts needed to take the consistent cut; 0 without a cut, and nil before format 7.
     package var cutAttempts: UInt64?
     private var consistent: Bool?
     /// The older backups that `--keep` deleted after this backup. This field is not stored in the receipt.
@@ -131,7 +131,7 @@ extension BackupReceipt {
         guard let receipt = try? JSONDecoder().decode(Self.self, from: Data(document.readableBytesView)) else {
             return nil
         }
-        // The ID becomes part of file names.
+        // Validate the cluster ID, because it becomes part of file names.
         if let id = receipt.clusterID, ClusterID(hexadecimal: id) == nil { return nil }
         self = receipt
     }

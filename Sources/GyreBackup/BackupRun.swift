@@ -5,17 +5,18 @@ import GyreMembership
 import GyreReports
 import Synchronization
 
-/// One run of `gyre backup`. Reports its start and result to the nodes, and holds the lease of its destination.
+/// One run of `gyre backup`. It reports its start and result to the nodes. It also holds the destination's lease, a
+/// time-limited lock that the nodes grant to one backup at a time.
 ///
 /// See docs/internals/backups.md#monitoring.
 package final class BackupRun: Sendable {
     private static let renewalSeconds = 2
     /// The minimum time between the return of `confirmLease` and the admission of another backup.
     private static let leaseMargin = Duration.seconds(7)
-    /// Long enough for the lease of a killed backup to expire.
+    /// The maximum wait for the lease. It is long enough for the lease of a killed backup to expire.
     private static let admissionWaitMax = Duration.milliseconds(BackupNotice.leaseMilliseconds) + .seconds(5)
     private static let majorityWaitMax = Duration.seconds(5)
-    /// How long an interrupted backup gets to close its cut.
+    /// How long to wait for an interrupted backup to close its consistent cut.
     private static let cleanupWaitMax = Duration.seconds(1)
     /// The maximum number of attempts to report a result while no node accepts it.
     private static let reportsMax = 3
@@ -59,7 +60,7 @@ package final class BackupRun: Sendable {
             await run.reportStart(maxAgeMilliseconds: maxAgeMilliseconds)
             receipt = try await run.supervise(body)
         } catch let busy as Busy {
-            // The backup that is running reports its own result.
+            // Report no failure to the nodes, because the backup that holds the lease reports its own result.
             throw busy.error
         } catch {
             let cause: any Error = Task.isCancelled ? BackupError("the backup was interrupted") : error
@@ -124,7 +125,8 @@ package final class BackupRun: Sendable {
                 + "backup may be running; check 'gyre status' and run the backup again")
     }
 
-    /// Runs `body` while renewing the run. A backup that has lost its lease cannot complete, so it is canceled.
+    /// Runs `body` while calling `renew` periodically. If the lease is lost, the backup cannot complete, so `body` is
+    /// canceled.
     private func supervise(_ body: @escaping @Sendable (BackupRun) async throws -> BackupReceipt) async throws
         -> BackupReceipt
     {
@@ -150,7 +152,7 @@ package final class BackupRun: Sendable {
         work.cancel()
         let wait = Task { await Self.waitUnlessCancelled(for: work) }
         Task {
-            // Nothing cancels this task.
+            // Nothing cancels this task, so the sleep cannot fail.
             try? await Task.sleep(for: Self.cleanupWaitMax)
             wait.cancel()
         }
@@ -245,7 +247,8 @@ package final class BackupRun: Sendable {
         }
     }
 
-    /// Tells the nodes that the backup is stored, so that `gyre jobs` shows it even if its rotation fails.
+    /// Tells the nodes that the backup is stored, so that `gyre jobs` shows it even if removing older backups then
+    /// fails.
     func reportStored(_ receipt: BackupReceipt) async {
         self.isStored.store(true, ordering: .relaxed)
         let ended = BackupEnded(
@@ -269,7 +272,7 @@ package final class BackupRun: Sendable {
         var notice = self.notice(.failed)
         notice.maxAgeMilliseconds = maxAgeMilliseconds
         notice.elapsedMilliseconds = Self.milliseconds(in: self.elapsed)
-        // The error may quote a part of the destination that `name` omits, so it is sent only if they match.
+        // The error may quote a part of `path` that `name` omits, so its text is sent only if the two are equal.
         if self.name == self.path {
             notice.reason = BackupNotice.printable("\(error)", bytesMax: BackupNotice.reasonBytesMax)
         }

@@ -3,14 +3,15 @@ import GyreCausality
 import GyreReports
 import NIOCore
 
-/// Verifies backups. Backups share files, so it remembers which files have passed and does not check them again.
+/// Verifies backups. Backups share files, so the verifier remembers the files that it has verified and skips them
+/// later.
 package struct BackupVerifier {
-    /// The data files whose hashes have passed.
+    /// The data files whose hashes have been verified.
     private var hashed: Set<String> = []
-    /// The shared data files whose records have passed. A later backup uses only records of a file that the earlier
-    /// backup also used.
+    /// The shared data files whose records have been verified. Once is enough, because a later backup uses only a
+    /// subset of the records that an earlier backup used in the same file.
     private var checked: Set<String> = []
-    /// The number of keys in each separate index that has passed.
+    /// The number of keys in each verified index file of formats 1 to 6, by file name.
     private var separateKeys: [String: UInt64] = [:]
 
     package init() {}

@@ -70,7 +70,7 @@ final class BackupWriter: Sendable {
     /// Held while a checkpoint is stored, so that an older one never replaces a newer one.
     private let checkpointLock = Mutex(())
 
-    /// Continues `base`, whose files must all be intact.
+    /// Creates a writer that starts from the manifest `base`, whose files must all be intact.
     init(
         _ destination: BackupDestination, owner: String, backup: String, base: Manifest,
         fileBytes: Int = BackupWriter.standardFileBytes
@@ -82,7 +82,8 @@ final class BackupWriter: Sendable {
         self.state = Mutex(State(manifest: base))
     }
 
-    /// How many bytes of records a partition collects before it adds them. Long runs keep a partition's records together.
+    /// How many bytes of records a partition's copy collects before it calls `add`. Large batches keep a partition's
+    /// records together.
     var runBytes: Int { self.fileBytes / 8 }
     /// The partitions that were added or kept so far, by number.
     var summaries: [Int: PartitionSummary] { self.state.withLock { $0.summaries } }
@@ -125,7 +126,7 @@ final class BackupWriter: Sendable {
             for entry in entries {
                 let place = entry.place
                 let filling = state.filling[.records].flatMap { $0.number == place.file ? $0.bytes : nil }
-                // A slice would make the next append copy the whole file.
+                // Copy the bytes, because a slice would make the next append copy the whole file.
                 if let view = (filling ?? state.inFlight[place.file])?.viewBytes(
                     at: Int(place.offset), length: place.length)
                 {
@@ -176,8 +177,8 @@ final class BackupWriter: Sendable {
         try self.storeCheckpoint()
     }
 
-    /// Each checkpoint costs a small index file, so the interval grows with the backup. An interruption loses at most a
-    /// fifth of the work.
+    /// Stores a checkpoint if one is due. Each checkpoint costs a small index file, so the interval grows with the
+    /// backup. An interruption loses at most a fifth of the work.
     private func checkpointIfDue() throws(BackupError) {
         let isDue = self.state.withLock { state in
             state.writtenBytes - state.writtenBytesAtCheckpoint >= state.writtenBytesAtCheckpoint / 4

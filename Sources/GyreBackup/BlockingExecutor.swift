@@ -2,7 +2,8 @@ import Dispatch
 
 /// Runs tasks that block on files or on S3, each on a thread of its own.
 ///
-/// The global executor has one thread per core. If uploads blocked them all, the views of a cut would expire.
+/// The global executor has one thread per core. If uploads blocked them all, `CutSource.keepAlive` could not run, and
+/// the nodes would close the snapshots that the backup reads.
 final class BlockingExecutor: TaskExecutor {
     static let shared = BlockingExecutor()
 

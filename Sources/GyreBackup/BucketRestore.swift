@@ -5,8 +5,8 @@ import NIOCore
 
 /// Restores the bucket properties of a backup, except where they have been set differently in the cluster.
 ///
-/// Properties have no timestamp. They are therefore replaced only if they were never set, or if a restore note proves
-/// that a restore set them.
+/// Properties have no timestamp. They are therefore replaced only if they were never set, if a `RestoreNote` proves
+/// that a restore set them, or if `replacesNewer` is set.
 struct BucketRestore {
     let job: RestoreJob
 

@@ -21,7 +21,7 @@ struct ClusterCopy: Sendable {
         var manifest: Manifest
         /// When the backup began, by the local clock.
         let began = ContinuousClock.now
-        /// Why the backup may not be consistent.
+        /// The reason why the backup may not be consistent, or nil if it is consistent.
         var caveat: String?
     }
 
@@ -70,7 +70,7 @@ struct ClusterCopy: Sendable {
         result.receipt.isConsistent = result.caveat == nil
         result.receipt.keysChanged = result.caveat == nil ? 0 : nil
         guard self.destination.store.isLocal, writer.writtenBytes > 0 else { return }
-        // The files of the base were read before the copy began.
+        // Read back only the new files, because those of the base were verified before the copy began.
         let firstNewFile = self.base.nextFile
         let indexes = IndexReader(self.destination, .shared(result.manifest))
         var records = RecordCursor(
@@ -87,8 +87,8 @@ struct ClusterCopy: Sendable {
 
     // MARK: - With a cut
 
-    /// A view is lost when its node's process ends. If lost views invalidate a cut, as in a rolling restart, the copy
-    /// continues from a new cut.
+    /// Copies the keys from a consistent cut. A node's view (its snapshot at the cut) is lost when its process ends. If
+    /// lost views invalidate the cut, as in a rolling restart, the copy continues from a new cut.
     private func copyCut(to writer: BackupWriter, _ status: ClusterStatus, _ result: inout Result) async throws {
         for number in 1...Self.cutsMax {
             let cut = try await CutSource.take(self.client, self.meter)
@@ -129,12 +129,12 @@ struct ClusterCopy: Sendable {
         }
     }
 
-    /// Why the copy of a cut is not proven to be consistent; nil if it is.
+    /// Returns the reasons why the copied data may not be consistent, or nil if it is proven to be consistent.
     private func caveat(of cut: CutSource, _ pass: BackupPass, _ outcome: BackupPass.Outcome) throws(BackupError)
         -> String?
     {
         var caveats = cut.caveat.map { [$0] } ?? []
-        // The cut's own caveat covers only the failures that the cut knows of.
+        // `cut.caveat` covers only the nodes in `cut.absent`, so report any other nodes that failed to answer.
         let unknown = outcome.silent.subtracting(cut.absent)
         if !unknown.isEmpty {
             caveats.append("some partitions could not be read from \(pass.names(of: unknown).joined(separator: ", "))")

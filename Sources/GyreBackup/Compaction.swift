@@ -12,7 +12,7 @@ struct Compaction {
 
     let writer: BackupWriter
 
-    /// Records are rewritten first, because moving them also replaces indexes.
+    /// Compacts the files. Records are rewritten before indexes, because moving a record also replaces its index.
     func run() throws(BackupError) {
         try self.rewriteRecords()
         try self.rewriteIndexes()

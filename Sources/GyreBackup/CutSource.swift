@@ -5,7 +5,8 @@ import GyreMembership
 import GyreMessages
 import Synchronization
 
-/// The views of one consistent cut, as the source of a backup (docs/internals/backups.md).
+/// Reads a backup's data from one consistent cut (docs/internals/backups.md). Each node serves a *view*, which is a
+/// snapshot of its store at the cut.
 final class CutSource: BackupSource {
     /// How long a node may take for an answer before it counts as down.
     private static let requestTimeout = Duration.seconds(30)
@@ -15,7 +16,7 @@ final class CutSource: BackupSource {
     private static let attemptTimeout = Duration.seconds(8)
     /// The timeout of the requests that do not need the disk.
     private static let shortTimeout = Duration.seconds(2)
-    /// Nodes close a view after 60 idle seconds.
+    /// The interval between keep-alive requests. Nodes close a view after 60 idle seconds.
     private static let keepAliveSeconds = 10
     private static let coordinatorFailuresMax = 6
 
@@ -45,7 +46,8 @@ final class CutSource: BackupSource {
     /// The members without a usable view: those that were down, rebuilding or late, or have failed since the cut.
     var absent: [NodeID] { self.ledger.withLock { $0.absent } }
 
-    /// Why the backup may not be consistent; nil if it is. It is final only when everything has been read.
+    /// The reason why the backup may not be consistent, or nil if it is consistent. The value is final only when
+    /// everything has been read.
     var caveat: String? { self.ledger.withLock { $0 }.caveat(naming: self.name(of:)) }
 
     // MARK: - Taking the cut
@@ -69,7 +71,8 @@ final class CutSource: BackupSource {
         var failures = 0
         var lastOutcome = CutReport.Outcome.taken
         while true {
-            // This also opens the connections, and finds the members that have joined during a ring change.
+            // Gathering the status also opens the connections, and finds the members that have joined during a ring
+            // change.
             let status = try await client.gatherStatus(timeout: Self.shortTimeout, acceptsMissingFigures: true)
             let members = status.members
             let coordinator = status.reports[turn % status.reports.count].me
@@ -125,7 +128,7 @@ final class CutSource: BackupSource {
         self.ledger.withLock { $0.resolve(finished) }
     }
 
-    /// The result is incomplete if the view has failed.
+    /// Asks the view of `node` all questions of a `ViewSurvey`. The result is incomplete if the view has failed.
     private func survey(of node: NodeID) async throws -> ViewSurvey {
         var survey = ViewSurvey(of: node)
         while let question = survey.question {

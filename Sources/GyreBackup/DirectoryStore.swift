@@ -69,7 +69,7 @@ struct DirectoryStore: BackupStore {
     func has(_ name: String, in folder: String) throws(BackupError) -> Bool {
         let path = "\(self.path)/\(folder)"
         if access("\(path)/\(name)", F_OK) == 0 { return true }
-        // A dangling symbolic link may point to a backup on a disk that is not mounted.
+        // Treat a dangling symbolic link as an error, because it may point to a backup on an unmounted disk.
         guard errno == ENOTDIR || (errno == ENOENT && (!BackupNames.isBackup(folder) || access(path, F_OK) == 0)) else {
             throw BackupError("open", path)
         }
@@ -167,7 +167,7 @@ struct DirectoryStore: BackupStore {
     }
 }
 
-/// Held by the process that writes a backup to a directory.
+/// The lock that a process holds while it writes a backup to a directory.
 final class DirectoryLock: Sendable {
     private let descriptor: Int32
 

@@ -14,17 +14,17 @@ struct LeaseVotes: Sendable {
     /// known to only a minority.
     var admitsNewRun: Bool { self.isGranted && self.refusals.isEmpty }
 
-    /// Whether a majority has seen the holder renew its lease since this run began to wait.
+    /// Whether a majority of the nodes has seen another backup renew its lease during the last `waited`.
     func showsLiveHolder(afterWaiting waited: Duration) -> Bool {
         let unrenewed = Duration.milliseconds(BackupNotice.leaseMilliseconds) - waited
-        // The margin covers the time that the request took.
+        // The extra second allows for the time that the request took.
         return self.refusals.count { $0 > unrenewed + .seconds(1) } * 2 > self.voters
     }
 }
 
 /// The period for which a run can prove that it holds its lease. Times are measured from the start of the run.
 struct LeaseTerm: Sendable {
-    /// Shorter than on the nodes, because their clocks may run faster.
+    /// The duration of the lease. It is a second shorter than on the nodes, because their clocks may run faster.
     static let length = Duration.milliseconds(BackupNotice.leaseMilliseconds) - .seconds(1)
 
     private var end: Duration
@@ -37,6 +37,6 @@ struct LeaseTerm: Sendable {
         if granted < self.end { self.end = max(self.end, requested + Self.length) }
     }
 
-    /// Zero or less once the term has ended.
+    /// The time left in the term. It is zero or negative once the term has ended.
     func remaining(at now: Duration) -> Duration { self.end - now }
 }

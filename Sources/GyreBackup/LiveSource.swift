@@ -4,7 +4,8 @@ import GyreMembership
 import GyreMessages
 import GyreRing
 
-/// The live stores of a cluster whose members cannot all take a cut. Each partition is copied as it is at that moment.
+/// The live stores of a cluster whose members cannot all take a consistent cut. Each partition is copied in the state
+/// that it has when it is read.
 struct LiveSource: BackupSource {
     /// How long an owner may take for an answer before it counts as down.
     private static let requestTimeout = Duration.seconds(30)

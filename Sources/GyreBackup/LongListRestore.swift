@@ -39,8 +39,8 @@ extension RestoreJob {
         return lacking
     }
 
-    /// Restores the segments that the cluster has lost of an existing list. Returns how many of them are also missing
-    /// from the backup.
+    /// Restores the segments that are missing from a list that exists in the cluster. Returns how many of them are also
+    /// missing from the backup.
     func mend(_ found: Siblings, of name: ObjectName) async throws -> Int {
         var lost: [SegmentID] = []
         for id in self.options.isDry ? [] : found.versions.segments {

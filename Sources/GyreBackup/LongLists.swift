@@ -19,7 +19,7 @@ struct LongLists {
     /// The objects that were fetched again, by partition. Nil means that the object no longer exists.
     private var amendments: [Int: [ObjectName: KeptObject?]] = [:]
 
-    /// Reads the heads of the lists that the writer has.
+    /// Reads the head of each long list in `writer`. A head is the record that refers to the list's segments.
     init(in writer: BackupWriter, at now: WallTime) throws(BackupError) {
         let summaries = writer.summaries
         self.writer = writer

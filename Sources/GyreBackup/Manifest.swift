@@ -18,7 +18,7 @@ struct Manifest: Hashable, Sendable {
 
         static func name(decoding reader: inout ByteReader) throws(DecodeError) -> String {
             let name = try reader.readCountedString(bytesMax: Self.nameBytesMax)
-            // The name is appended to the path of a directory.
+            // Reject names that could escape the directory to whose path they are appended.
             guard !name.contains("/"), !name.hasPrefix(".") else { throw .invalid(field: "file") }
             return name
         }
@@ -34,7 +34,7 @@ struct Manifest: Hashable, Sendable {
     var requiredFormat = FormatVersion.first
     /// The data files by number. A file keeps its number from one backup to the next, so that an unchanged index can be reused.
     var files: [Int: File] = [:]
-    /// The tags that the data files had when they were last known to be intact, by name.
+    /// The `FileTag` that each data file had when it was last known to be intact, by file name.
     var tags: [String: FileTag] = [:]
     /// The number of the next new file. Numbers are never reused, because an index in a checkpoint may still refer to a lost file.
     var nextFile = 1

@@ -4,7 +4,7 @@ import GyreClient
 import GyreMessages
 import NIOCore
 
-/// The restore notes that a cluster stores for one partition of a backup, and the pages that contain them.
+/// The `RestoreNote`s that a cluster stores for one partition of a backup. They are stored in groups, called pages.
 struct NotePages: Sendable {
     private let requests: RestoreRequests
     private let partition: Int

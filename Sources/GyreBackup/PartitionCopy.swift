@@ -29,7 +29,7 @@ final class PartitionCopy {
     /// Whether at least one owner has been read completely. Until then, `stored` may contain objects that exist only in
     /// the earlier backup.
     private var isSettled = false
-    /// New records that the writer does not have yet.
+    /// New records that have not been passed to the `BackupWriter` yet.
     private var staged: [ObjectName: ByteBuffer] = [:]
     /// The names in `staged` in the order of their arrival, including replaced ones.
     private var stagedNames: [ObjectName] = []
@@ -182,7 +182,8 @@ final class PartitionCopy {
             guard case .records(let records) = try await self.ask(.records(names), owner), !records.isEmpty else {
                 throw BackupError.unexpectedResponse
             }
-            // An empty record was dropped by a live store meanwhile, or is unreadable. A cut tracks unreadable records.
+            // Skip empty records, which a live store has dropped meanwhile or which are unreadable. `CutSource` tracks
+            // the latter.
             try self.merge(records.filter { $0.record.readableBytes > 0 })
             rest = rest.dropFirst(records.count)
         }

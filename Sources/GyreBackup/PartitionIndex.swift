@@ -61,7 +61,7 @@ struct KeptObject: Hashable, Sendable {
 }
 
 extension KeptObject {
-    /// Describes a record that has no place yet. `siblings` is its decoded form.
+    /// Describes a record that has no location in a data file yet. `siblings` is the decoded record.
     init(_ entry: NamedRecord, _ siblings: Siblings) {
         self.digest = RecordDigest(of: entry.record, name: entry.name).rawValue
         if RestoreNote.isPage(entry.name) {
@@ -90,7 +90,8 @@ struct PartitionIndex: Sendable {
     /// The number of partitions in the cluster (Q).
     let partitionCount: Int
     let partition: Int
-    /// The data files that the places refer to, by number. They are not part of the encoded index, but come from the manifest.
+    /// The data files that contain the objects' records, by number. They are not part of the encoded index, but come
+    /// from the manifest.
     var files: [Int: Manifest.File] = [:]
     /// In storage order.
     var objects: [(name: ObjectName, object: KeptObject)] = []

@@ -7,9 +7,9 @@ import NIOCore
 
 /// Restores one partition of a backup into a cluster.
 ///
-/// It compares the keys, removes those that earlier restores wrote and this backup lacks, writes restore notes for the
-/// keys that it will write, and then writes those keys. This order ensures that an interrupted restore never leaves a
-/// key without its note.
+/// A first pass only compares the keys. The restore then removes the keys that earlier restores wrote and this backup
+/// lacks, and stores a `RestoreNote` for each key that it will write. A second pass writes those keys. This order
+/// ensures that an interrupted restore never leaves a key without its note.
 struct PartitionRestore: Sendable {
     let job: RestoreJob
     /// The records of the keys that the options select.
@@ -28,7 +28,7 @@ struct PartitionRestore: Sendable {
         var replaced: HybridTime?
     }
 
-    /// The information that a pass has about the keys before it reads them.
+    /// The inputs of one pass over the keys, which either only compares them (`isDry`) or also writes them.
     private struct Pass {
         let isDry: Bool
         var notes: [ObjectName: [RestoreNote]] = [:]
@@ -129,7 +129,8 @@ struct PartitionRestore: Sendable {
             }
             replaced = replaced ?? found.versions.map(\.time).max()
         }
-        // With its old timestamp, the value would lose to the replaced `SET` if a concurrent `INCR` preserved that.
+        // Date the value after the one it replaces. A concurrent `INCR` may preserve that one, which would otherwise
+        // win.
         if let replaced { wanted = wanted.dated(after: replaced) }
         guard !pass.isDry else { return compared(.written) }
         let mode = try await self.requests.mode(for: name, found: found, overwrites: self.options.replacesNewer)

@@ -39,7 +39,7 @@ extension PartitionIndex {
     var buckets: Set<ByteBuffer> {
         var buckets: Set<ByteBuffer> = []
         for (name, object) in self.objects where object.hasValue && !buckets.contains(name.bucket) {
-            // A slice would keep the whole index in memory.
+            // Copy the name, because a slice would keep the whole index in memory.
             buckets.insert(ByteBuffer(bytes: name.bucket.readableBytesView))
         }
         return buckets

@@ -29,7 +29,7 @@ extension BackupDestination {
             }
             let path = BackupNames.path(ofDataFile: file.name)
             let bytes = try self.store.read(path, range: first.offset..<end)
-            // A slice keeps the whole response in memory, including the gaps.
+            // Copy from a response that is mostly gaps, because a slice would keep all of it in memory.
             let isSparse = wantedBytes < bytes.readableBytes / 2
             for position in rest.prefix(count) {
                 let start = bytes.readerIndex + Int(places[position].offset - first.offset)
@@ -71,7 +71,7 @@ extension Array {
     }
 }
 
-/// What is needed to read and verify one record.
+/// The information needed to read and verify one record.
 struct RecordEntry: Sendable {
     let name: ObjectName
     let digest: UInt64

@@ -51,7 +51,7 @@ struct RestoreJob: Sendable {
         WallTime(milliseconds: UInt64(max(0, Int64(clamping: WallTime.current.milliseconds) + self.clockAhead)))
     }
 
-    /// Creates the note that records that this restore writes the version with `fingerprint`.
+    /// Creates a `RestoreNote` stating that this restore writes the version of `name` that has `fingerprint`.
     func note(_ name: ObjectName, _ fingerprint: UInt64) -> RestoreNote {
         RestoreNote(
             name: name, fingerprint: fingerprint, source: self.source, beganMilliseconds: self.rule.beganMilliseconds)

@@ -29,7 +29,7 @@ package struct RestoreReport: Sendable {
     package var setBuckets: [ByteBuffer] = []
     /// Buckets that kept their properties, because these were set differently in the cluster.
     package var newerBuckets: [ByteBuffer] = []
-    /// What could not be restored.
+    /// The keys and buckets that could not be restored.
     package var failures = LoadFailures()
     /// The outcome for users, or nil if only some keys were restored.
     package var users: UserOutcome?

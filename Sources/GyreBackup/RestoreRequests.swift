@@ -19,7 +19,7 @@ final class RestoreRequests: Sendable {
         self.strictKeys = StrictKeys(client, timeout: Self.requestTimeout)
     }
 
-    /// A large record gets one more second for every 4 MiB.
+    /// The timeout of a request that transfers `bytes`. It grows by one second for every 4 MiB.
     private static func timeout(forBytes bytes: Int) -> Duration { Self.requestTimeout + .seconds(bytes >> 22) }
 
     /// Returns a unique ID for a write.
@@ -59,7 +59,8 @@ final class RestoreRequests: Sendable {
         throw GyreError(.unavailable, "\(BackupError.unexpectedResponse)")
     }
 
-    /// `recordBytes` is the size of all siblings of the key, which the coordinator sends to the other replicas with each put.
+    /// Sends a put. `recordBytes` extends the timeout. It is the size of all siblings of the key, which the coordinator
+    /// sends to the other replicas with each put.
     func put(_ put: PutRequest, recordBytes: Int = 0) async throws {
         guard case .stored = try await self.client.call(.put(put), timeout: Self.timeout(forBytes: recordBytes)) else {
             throw GyreError(.unavailable, "\(BackupError.unexpectedResponse)")
@@ -85,7 +86,7 @@ final class RestoreRequests: Sendable {
         }
     }
 
-    /// How to write a key after a read that has returned `found`.
+    /// Returns the `LoadMode` for writing a key whose read has returned `found`.
     func mode(for name: ObjectName, found: Siblings, overwrites: Bool) async throws -> LoadMode {
         LoadMode(
             isStrict: try await self.strictKeys.contains(name), wasAbsent: found.versions.isEmpty,
@@ -122,7 +123,7 @@ extension GyreClient {
         guard case .buckets(let report) = try await self.call(.admin(.bucketList)) else {
             throw BackupError.unexpectedResponse
         }
-        // A bucket's home refers to the current regions, which are not part of a backup.
+        // Drop each bucket's home region, because regions are not part of a backup.
         return report.buckets.map(\.withoutHome)
     }
 }

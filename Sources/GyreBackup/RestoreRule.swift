@@ -6,7 +6,7 @@ import NIOCore
 
 /// Determines whether the cluster's value of a key equals the backup's, is older, or is newer.
 struct RestoreRule: Sendable {
-    /// Where the keys go.
+    /// The destination of the restored keys, relative to their origin.
     enum Target {
         /// The cluster that was backed up. Vector clocks show which writes the backup has not seen.
         case sameCluster
@@ -19,7 +19,7 @@ struct RestoreRule: Sendable {
     /// The tolerance for comparing expiry times, in milliseconds. A restored TTL ends later by the time that its put
     /// was in flight.
     private static let expiryTolerance: UInt64 = 1_000
-    /// The maximum backdating, in milliseconds, of a write that reads its key first, such as `INCR`.
+    /// How far in the past the timestamp of a read-modify-write command such as `INCR` can be, in milliseconds.
     static let datedBackMax: UInt64 = 1_000
 
     let target: Target
@@ -59,7 +59,7 @@ struct RestoreRule: Sendable {
             let fingerprint = RestoreNote.fingerprint(of: version)
             let matching = notes.filter { $0.fingerprint == fingerprint && self.nodes.contains($0.source) }
             if !matching.isEmpty { return !matching.contains(where: self.follows) }
-            // If siblings are not merged by the rules, `EXPIRE` and `PERSIST` advance the timestamp by one step only.
+            // The last test detects `EXPIRE` and `PERSIST`, which may advance a timestamp by only one step.
             return self.target != .otherCluster
                 || version.time.wall.milliseconds + Self.datedBackMax > self.beganMilliseconds
                 || wanted.contains { $0.time < version.time && version.hasValue(of: $0) }
@@ -71,8 +71,8 @@ extension Siblings {
     /// The versions that a restore writes for this record, in order. The latest comes last, so that an interrupted
     /// restore does not look complete in a bucket that shows only the latest version.
     ///
-    /// A put carries neither a counter's tally nor the causal context of a deleted sibling. The latest version is
-    /// therefore written as readers saw it, including the effects of the other versions.
+    /// A put carries neither the increments of a counter nor the causal context of a deleted sibling. The latest
+    /// version is therefore written as readers saw it, including the effects of the other versions.
     func versionsToRestore(at now: WallTime, showsOne: Bool) -> [Version] {
         if showsOne { return self.merged(at: now).withoutJournals().versions.map(\.anew) }
         guard let latest = self.showingLatest(at: now).withoutJournals().versions.first else { return [] }

@@ -17,7 +17,8 @@ struct Rotation {
     }
 
     private let destination: BackupDestination
-    /// The cluster's ID, and `noOwner`. Files without an owner are written only under the lock of a directory, so any cluster may remove them.
+    /// The file name prefixes that this cluster may remove: its ID, and `noOwner`. Files with `noOwner` are written
+    /// only under a `DirectoryLock`, so any cluster may remove them.
     private let owners: [String]
     /// The folders of outdated backups, and of backups that were abandoned before they had a receipt.
     private var backups: [String] = []
@@ -41,7 +42,8 @@ struct Rotation {
             } else if try self.isAbandoned(folder) {
                 self.backups.append(name)
             } else if try destination.store.has(BackupNames.checksums, inListed: folder) {
-                // The backup may still be being copied here, or may have lost only its receipt.
+                // Keep the listed files, because the backup may still be being copied here, or may have lost only its
+                // receipt.
                 needed.formUnion(try destination.listedFiles(of: name))
                 self.remarks.append(
                     "\(destination.path)/\(name) has no receipt.json, so it is not a complete backup; its files "
@@ -76,7 +78,8 @@ struct Rotation {
         }
     }
 
-    /// Whether a folder without a receipt was left by a backup of this cluster. No other such backup can be running now.
+    /// Whether a folder without a receipt was left by a backup of this cluster. That backup cannot still be running,
+    /// because a cluster runs only one backup to a destination at a time.
     private func isAbandoned(_ folder: BackupFolder) throws(BackupError) -> Bool {
         let store = self.destination.store
         guard BackupNames.isBackup(folder.name), !store.isLink(folder.name) else { return false }
@@ -100,7 +103,7 @@ struct Rotation {
             } else if backup.name == receipt.backup, backup.name != made.backup,
                 !self.destination.store.isLink(backup.name)
             {
-                // A renamed or symlinked backup was set aside deliberately, so it is excluded.
+                // The condition excludes renamed and symlinked backups, which were set aside deliberately.
                 older.append(receipt)
             }
         }
@@ -169,7 +172,7 @@ struct Rotation {
     /// Performs the planned removals. `confirmLease` throws once another backup of this cluster may have begun.
     func carryOut(confirmLease: () async throws -> Void) async throws {
         let store = self.destination.store
-        // Remove the receipt first, to invalidate the backup, and last the marker that identifies an abandoned folder.
+        // Remove the receipt first, to invalidate the backup. Remove the marker of an unfinished folder last.
         let names =
             [BackupNames.receipt, BackupNames.checksums, BackupNames.manifest, BackupNames.buckets, BackupNames.users]
             + self.owners.map(BackupNames.marker)

@@ -27,7 +27,7 @@ struct S3Store: BackupStore {
         return try parent.files(in: String(name))[BackupNames.receipt] == nil ? nil : (parent, String(name))
     }
 
-    /// The cluster's lease on the destination excludes other writers.
+    /// Takes no lock, because the lease that `BackupRun` holds on the destination excludes other writers.
     func openForWriting() -> DirectoryLock? { nil }
 
     /// S3 has no directories, so a prefix exists only if some object's key starts with it.
@@ -36,7 +36,7 @@ struct S3Store: BackupStore {
         throw BackupError("cannot open \(self.path): no object has this prefix")
     }
 
-    /// Listing all objects once takes fewer requests than listing each folder.
+    /// Derives the folders from one listing of all objects, which takes fewer requests than listing each folder.
     func folders() throws(BackupError) -> [BackupFolder] {
         var files: [String: Set<String>] = [:]
         for object in try self.list(self.prefix, delimiter: nil) {
@@ -86,7 +86,7 @@ struct S3Store: BackupStore {
         do { try self.client.delete(self.prefix + file) } catch { throw BackupError(error) }
     }
 
-    /// A folder exists only as the prefix of its objects.
+    /// Does nothing, because a folder exists only as the prefix of its objects.
     func removeFolder(_ folder: String) {}
 
     private func list(_ prefix: String, delimiter: String?) throws(BackupError) -> [S3Object] {

@@ -3,7 +3,8 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// How many comparisons the nodes that answered still have to make with `node` because it missed writes.
+    /// The number of anti-entropy exchanges that the responding nodes still have to run with `node` because it missed
+    /// writes.
     static func catchUpComparisons(of node: NodeID, in reports: [StatusReport]) -> UInt64 {
         let name = StatusReport.missedPartitions + node.description
         return reports.flatMap(\.counters).filter { $0.name == name }.reduce(0) { $0 &+ $1.value }

@@ -9,7 +9,7 @@ extension StatusSummary {
     /// time that most clocks show.
     static func wrongClocks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
-            // Without a majority's time, a node cannot tell whether its own clock is the wrong one.
+            // Skip a node that sees no majority of agreeing clocks, because it cannot tell whether its own is wrong.
             guard let report = row.report, row.clockDisputeMilliseconds == 0 else { return nil }
             for (counter, word) in [(StatusReport.clockAhead, "ahead of"), (StatusReport.clockBehind, "behind")] {
                 let off = report.counters.first { $0.name == counter }?.value ?? 0
@@ -36,7 +36,7 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// The spread of the clocks that the node can reach, if it refuses requests for that reason. Otherwise 0.
+    /// The spread between the clocks that the node sees, if it refuses requests because they disagree. Otherwise 0.
     fileprivate var clockDisputeMilliseconds: UInt64 {
         self.report?.counters.first { $0.name == StatusReport.clockDispute }?.value ?? 0
     }

@@ -31,7 +31,7 @@ package struct ClusterAnswers<Answer: Sendable>: Sendable {
 }
 
 extension MemberAnswer {
-    /// Why the member gave no answer; nil if it did.
+    /// The reason why the member gave no answer, or nil if it answered.
     package var reason: String? {
         guard case .failure(let error) = self.result else { return nil }
         return switch error.code {

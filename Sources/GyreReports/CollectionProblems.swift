@@ -26,7 +26,7 @@ extension LargeCollectionState {
     /// The phrase that status messages use for a large collection.
     static let subject = "a collection that has exceeded \(Collection.bytesMax >> 20) MiB"
 
-    /// What is wrong and which command fixes it; nil if nothing is wrong.
+    /// A sentence that states the problem and the command that fixes it, or nil if there is no problem.
     fileprivate var problem: String? {
         let readOnly = "\(Self.subject) is read-only, because"
         let change = "find the bucket with 'gyre top', then run 'gyre bucket set BUCKET"

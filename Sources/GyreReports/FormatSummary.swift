@@ -14,7 +14,7 @@ struct FormatSummary {
     private let oldest: (version: String, format: FormatVersion)?
     /// Whether the disks switch to a newer format automatically when the last node is upgraded.
     private let isFinal: Bool
-    /// The names of the members that hold the current format.
+    /// The names of the members that have `hold-format` on, which keeps the current format.
     private let holders: [String]
     /// The newest format that any disk has adopted.
     private let diskFormat: FormatVersion
@@ -37,14 +37,15 @@ struct FormatSummary {
         self.oldest = needed.firstRelease.flatMap { Self.isOlder($0, needed, than: newest) ? ($0, needed) : nil }
     }
 
-    /// Formats are compared first, because builds with several different formats all report version 0.1.0.
+    /// Whether `version` and `format` are older than those of `other`. Formats are compared first, because builds with
+    /// several different formats all report version 0.1.0.
     private static func isOlder(_ version: String, _ format: FormatVersion, than other: MemberRecord) -> Bool {
         func numbers(_ version: String) -> [Int] { version.split(separator: ".").map { Int($0) ?? 0 } }
         guard format == other.format else { return format < other.format }
         return numbers(version).lexicographicallyPrecedes(numbers(other.softwareVersion))
     }
 
-    /// The human-readable summary, or nil unless an upgrade is in progress or the format is held.
+    /// The human-readable summary, or nil unless an upgrade is in progress or `hold-format` is on.
     var text: String? {
         let sentences = [self.upgradeText, self.holdText].compactMap(\.self)
         guard !sentences.isEmpty else { return nil }
@@ -83,6 +84,6 @@ struct FormatSummary {
 
 extension StatusSummary {
     /// One line that names the nodes with an older version and the possible rollback. Nil if all nodes run the same
-    /// version and none holds its format.
+    /// version and none has `hold-format` on.
     package var versions: String? { FormatSummary(self.rows)?.text }
 }

@@ -12,7 +12,7 @@ extension StatusSummary {
         }
     }
 
-    /// Warns of a key whose vector clock approaches the limit.
+    /// Warns of a key whose vector clock approaches `VersionVector.actorsMax` entries.
     static func longContexts(_ rows: [Row]) -> [String] {
         guard let entries = rows.compactMap({ $0.counter(StatusReport.longContextEntries) }).max() else { return [] }
         let row = rows.first { $0.counter(StatusReport.longContextEntries) == entries }
@@ -48,7 +48,8 @@ extension StatusSummary {
 }
 
 extension StatusSummary.Row {
-    /// Why the member is degraded. Nil for a lost or removed member, whose last reported fault is outdated.
+    /// The fault that makes the member degraded. Nil for a lost or removed member, whose last reported fault is
+    /// outdated.
     package var healthFault: HealthFault? { self.isLost || self.state == "removed" ? nil : self.record.healthFault }
 
     /// Whether the node directs its clients to other nodes, or nil if it does not report this.

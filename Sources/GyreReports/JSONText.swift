@@ -6,8 +6,8 @@ import FoundationEssentials
 package enum JSONText: Sendable {
     case null
     case bool(Bool)
-    /// An integer, written with all its digits. The documentation must point this out for parsers that support only
-    /// doubles.
+    /// An integer, written with all its digits. A parser that supports only doubles may round it, so the documentation
+    /// of the field must point this out.
     case integer(Int64)
     /// An unsigned integer.
     case unsigned(UInt64)

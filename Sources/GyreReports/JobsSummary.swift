@@ -18,7 +18,8 @@ package struct JobsSummary: Sendable {
     /// Combines the answers, so that work in which several nodes take part appears as one job.
     package init(_ cluster: ClusterAnswers<JobsQuestion.Answer>) {
         let nodeJobs = Self.each(\.jobs, in: cluster)
-        // A repair continues even if its coordinator is gone.
+        // A repair continues even if its coordinator is gone, so collect the parts of repairs that no node lists as a
+        // job.
         let parts = Self.each(\.repairParts, in: cluster).filter { part in !nodeJobs.contains { $0.1.id == part.1.id } }
         let shared = Self.grouped(Self.each(\.shared, in: cluster), by: \.kind).map { nodes, jobs in
             var job = jobs[0]

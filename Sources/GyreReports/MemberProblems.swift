@@ -31,7 +31,7 @@ struct MemberProblems {
         switch row.state {
         case "down": return self.down(row)
         case "unreachable":
-            // Its peers' link faults explain this, unless only this client has heard from the node.
+            // `LinkProblems` already reports this member if a peer has recorded a refused connection to it.
             let isExplained = self.rows.contains { other in
                 other.faults.contains { $0.node == row.record.node.rawValue && $0.isRefusal }
             }

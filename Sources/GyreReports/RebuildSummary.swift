@@ -1,7 +1,7 @@
 package import GyreClient
 package import GyreMessages
 
-/// What `gyre status` and `gyre remove` report about missing replicas and their rebuild.
+/// The missing replicas and the state of their rebuild, as `gyre status` and `gyre remove` report them.
 package struct RebuildSummary: Sendable {
     /// The JSON fields for a cluster whose status could not be read.
     package static let unknownFields: [(String, JSONText)] = [

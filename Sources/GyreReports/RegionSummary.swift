@@ -37,7 +37,7 @@ package struct RegionSummary: Sendable {
             )
             (both.fault, both.grownBytes) = (max(first.fault, second.fault), max(first.grownBytes, second.grownBytes))
             both.fullInSeconds = [first.fullInSeconds, second.fullInSeconds].compactMap(\.self).min()
-            // Each is an upper bound, and the lower one comes from the node with the more recent reports.
+            // Each lag is an upper bound, so use the lower one. It comes from the node with the more recent reports.
             both.incomingLagMilliseconds = [first, second].compactMap(\.incomingLagMilliseconds).min()
             both.isFilling = first.isFilling == true || second.isFilling == true
             return both
@@ -77,7 +77,8 @@ package struct RegionSummary: Sendable {
 
     private var removalProblems: [String] {
         guard let removal = self.removal, let region = self.region, !self.isRemovalAccepted else { return [] }
-        // Only a restored region needs this, as others still link to it. For a copy, it would remove the original.
+        // Other regions still link to a restored region, so it must be removed there. For a copy, that command would
+        // remove the original region.
         let firstStep = removal == .putBack ? "First run 'gyre region remove \(region)' in another region. " : ""
         return [
             "\(removal.text(for: region)). Its writes do not reach any other region. \(firstStep)"

@@ -22,7 +22,7 @@ package struct RepairReceipt: Sendable {
         self.planned = max(planned, progress.planned)
         self.details = details
         self.elapsed = details.duration ?? elapsed
-        // Failed comparisons are counted too, so any that remain were cancelled.
+        // If a finished repair has planned comparisons that neither completed nor failed, they were cancelled.
         let wasGivenUp =
             progress.isOver && progress.silent.isEmpty && progress.compared &+ progress.failed < progress.planned
         self.wasStopped = wasStopped || wasGivenUp

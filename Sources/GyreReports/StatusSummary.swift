@@ -19,13 +19,14 @@ package struct StatusSummary: Sendable {
         package let report: StatusReport?
         /// The hints that the responding nodes store for this member.
         package let backlog: Backlog
-        /// The number of comparisons left until the member has the missed writes that no hint covers.
+        /// The number of anti-entropy exchanges still needed to deliver the writes that the member missed and that no
+        /// hint covers.
         let catchUpComparisons: UInt64
         /// Whether the member may still be running.
         let verdict: Reachability.Verdict
         /// The members and seeds that this member cannot reach.
         let faults: [LinkFault]
-        /// What the member is waiting for before it forms a cluster, or nil if it is not waiting.
+        /// The condition that the member is waiting for before it forms a cluster, or nil if it is not waiting.
         let foundingWait: FoundingQuestion.Answer?
         /// The reason why the member sent this client no report, if one is known.
         let silence: String?

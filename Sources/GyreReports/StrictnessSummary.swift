@@ -4,8 +4,8 @@ import GyreInquiries
 import GyreMembership
 package import GyreMessages
 
-/// What `gyre status` and `gyre strict-redis` say about strict keys. A guarantee counts as in force only if every node that
-/// answered says so.
+/// The state of strict mode, as `gyre status` and `gyre strict-redis` show it. A guarantee counts as in force only if
+/// every responding node reports it.
 package struct StrictnessSummary: Sendable {
     /// The names of the nodes that report `strict-redis` as on.
     package let nodesOn: [String]
@@ -13,7 +13,8 @@ package struct StrictnessSummary: Sendable {
     package let nodesOff: [String]
     /// The names of the members that did not respond.
     package let nodesSilent: [String]
-    /// What the cluster does not guarantee and how to change that, or why `strict-redis` must stay on; nil if neither applies.
+    /// A note that names a missing guarantee and how to enable it, or explains why `strict-redis` must stay on. Nil if
+    /// neither applies.
     package let note: String?
     /// One sentence for each node whose default quorums defeat `strict-redis`.
     package let problems: [String]
@@ -71,7 +72,8 @@ package struct StrictnessSummary: Sendable {
             + "in a strict database."
     }
 
-    /// The note for a cluster that has, or is about to have, more than N nodes; nil if `report` shows no sloppy default.
+    /// The note for a cluster that has, or is about to have, more than N nodes. Nil if `strict-redis` would not change
+    /// any Redis database.
     package static func note(_ report: StatusReport, replicas: Int) -> String? {
         StrictnessFigures(report)?.note(replicas: replicas)
     }
@@ -79,7 +81,8 @@ package struct StrictnessSummary: Sendable {
     /// Whether all nodes that answered have `strict-redis` on.
     package var isOn: Bool { self.nodesOff.isEmpty && !self.nodesOn.isEmpty }
 
-    /// Where the guarantee is in force and what the other strict buckets wait for; nil if no bucket is strict.
+    /// A line that says where strict mode is in force, and what the other strict buckets are waiting for. Nil if no
+    /// bucket is strict.
     package var text: String? {
         let parts = [
             Self.text(of: self.inForce).map { "in force for \($0)" },
@@ -124,7 +127,8 @@ extension JSONText {
 }
 
 extension GyreClient {
-    /// The note about strict keys for a plan that ends with that many owners and replicas; nil if there is nothing to say.
+    /// Returns the note about strict mode for a planned cluster of `owners` nodes with N = `replicas`, or nil if none
+    /// applies.
     package func strictnessNote(owners: Int, replicas: Int) async throws(GyreError) -> String? {
         guard owners > replicas else { return nil }
         guard case .status(let report) = try await self.call(.admin(.status)) else {

@@ -3,7 +3,7 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// Reports each transaction that remains undecided, with the deciders that any node is waiting for.
+    /// Reports each transaction that remains undecided, and names the nodes that its decision is waiting for.
     static func openTransactions(_ rows: [Row]) -> [String] {
         var deciders: [String: Set<String>] = [:]
         var ages: [String: UInt64] = [:]

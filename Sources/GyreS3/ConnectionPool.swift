@@ -13,10 +13,12 @@ final class ConnectionPool: Sendable {
     }
 
     private static let idleConnectionsMax = 16
-    /// Stores and firewalls drop idle connections, and firewalls do so silently.
+    /// How long an idle connection may be reused. Stores and firewalls drop idle connections, and firewalls do so
+    /// silently.
     private static let idleTimeMax = TimeAmount.seconds(15)
     private static let unsentBytesMax: SocketOptionValue = 256 << 10
-    /// Callers block, so the sockets need a thread on which no caller runs. It lasts until the process exits.
+    /// The event loop of all connections. Callers block, so it needs a thread on which no caller runs. It lasts until
+    /// the process exits.
     private static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
     private let address: Endpoint
@@ -42,11 +44,12 @@ final class ConnectionPool: Sendable {
             do throws(RequestFailure) {
                 return try self.wait(for: Self.loop.flatSubmit { Self.start(request, head: head, on: channel) })
             } catch {
-                // The server may close an idle connection at any time, so this does not count as an attempt.
+                // The server may close an idle connection at any time, so retry on a new one without counting an
+                // attempt.
                 guard error.isUnanswered else { throw error }
             }
         }
-        // Starting on the event loop ensures that the exchange sees every error of the new connection.
+        // Starting on the event loop ensures that `ExchangeHandler` sees every error of the new connection.
         let outcome = Self.loop.flatSubmit {
             self.connect().flatMap { channel in Self.start(request, head: head, on: channel) }
         }

@@ -56,7 +56,8 @@ struct ErrorReply {
     private var code: String { self.document?["Code"] ?? "" }
     private var message: String { self.document?["Message"] ?? "" }
 
-    /// Garage reports an unknown key, a wrong secret and a full quota all as `AccessDenied`. Only the message differs.
+    /// Whether the error is `AccessDenied` and its message contains `text`. Garage uses that code for an unknown key, a
+    /// wrong secret and a full quota alike.
     private func isDenied(saying text: String) -> Bool {
         self.code == "AccessDenied" && self.message.contains(text)
     }
@@ -70,7 +71,8 @@ struct ErrorReply {
         return isServerError || self.status == 408 || self.status == 429 || Self.transientCodes.contains(self.code)
     }
 
-    /// Redirects are not followed, because the signature is valid for one host and region.
+    /// The failure for a missing bucket, a wrong region or a redirect; nil for other replies. Redirects are not
+    /// followed, because the signature is valid for one host and region.
     private var addressFailure: RequestFailure? {
         if self.code == "NoSuchBucket" {
             return self.explain(.settings, "the bucket does not exist", "check its name, or create it")
@@ -103,7 +105,7 @@ struct ErrorReply {
             let advice = "renew the temporary credentials, including AWS_SESSION_TOKEN"
             return self.explain(.denied, "the session token is invalid or has expired", advice)
         }
-        // Garage has no error code for this.
+        // Garage has no error code for clock skew, so match its message.
         let isTooOld = self.code == "InvalidRequest" && self.message.contains("Date is too old")
         guard self.code == "RequestTimeTooSkewed" || isTooOld else { return nil }
         let time = self.quote(self.head.headers.first(name: "date")).map { ", which shows \($0)" } ?? ""

@@ -108,7 +108,7 @@ final class ExchangeHandler: ChannelInboundHandler {
         written.futureResult.assumeIsolated().whenSuccess {
             exchange.lastProgress = .now()
             guard exchange.unsent.readableBytes > 0 else { return }
-            // Going through the event loop lets it read, and keeps the stack flat when writes complete at once.
+            // Scheduling the next chunk lets the event loop read, and avoids recursion when writes complete at once.
             self.context?.eventLoop.assumeIsolated().execute { self.sendChunk(of: exchange) }
         }
         let chunk = exchange.unsent.readSlice(length: length) ?? ByteBuffer()
@@ -137,7 +137,7 @@ final class ExchangeHandler: ChannelInboundHandler {
             self.fail(.notS3("the server confirmed the upload before it had received the data"))
             return
         }
-        // After a refused upload, the server may not have consumed the body.
+        // After a refused upload, the server may not have consumed the body, so the connection is not reused.
         let isRefusedUpload = !reply.isSuccess && exchange.request.payload.bytes.readableBytes > 0
         self.current = nil
         exchange.timer?.cancel()

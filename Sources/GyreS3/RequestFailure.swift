@@ -5,7 +5,7 @@ import NIOHTTP1
 import NIOPosix
 import NIOSSL
 
-/// Why one attempt failed. The client adds the object and the endpoint to make an `S3Error`.
+/// The failure of one attempt at a request. `S3Client` adds the object and the endpoint to make an `S3Error`.
 struct RequestFailure: Error {
     let kind: S3Error.Kind
     let cause: String
@@ -45,7 +45,7 @@ struct RequestFailure: Error {
         }
         if case ChannelError.connectTimeout = error { return .network("the connection timed out") }
         if error is HTTPParserError { return .notS3("the reply is not valid HTTP") }
-        // The text of an unknown error could quote the request's headers.
+        // Report only the type, because the text of an unknown error could quote the request's headers.
         return .network("the connection failed (\(type(of: error)))")
     }
 

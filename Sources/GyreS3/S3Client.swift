@@ -51,7 +51,7 @@ package final class S3Client: Sendable {
 
     /// Returns nil if the object does not exist.
     package func size(of key: String) throws(S3Error) -> UInt64? {
-        // A reply to HEAD has no error code, so a missing bucket would look like a missing object.
+        // Use GET, because a reply to HEAD has no error code, so a missing bucket would look like a missing object.
         let request = S3Request(operation: .get(range: 0..<1), key: key)
         let reply: Reply
         do throws(S3Error) {
@@ -136,7 +136,7 @@ package final class S3Client: Sendable {
         return reply
     }
 
-    /// A request with an empty key would address the bucket itself, and could create or delete it.
+    /// Checks the request's key. An empty key would address the bucket itself, and could create or delete it.
     private func checkKey(of request: S3Request) throws(S3Error) {
         if case .list = request.operation { return }
         guard (1...S3Request.keyBytesMax).contains(request.key.utf8.count) else {

@@ -14,7 +14,7 @@ package struct S3Object: Hashable, Sendable {
         self.entityTag = entityTag
     }
 
-    /// Some stores quote an ETag in headers but not in listings.
+    /// Returns the ETag without quotes, because some stores quote it in headers but not in listings.
     static func entityTag(in text: String?) -> String? {
         guard let tag = text?.filter({ $0 != "\"" }), !tag.isEmpty else { return nil }
         return tag
@@ -34,7 +34,7 @@ struct ListingPage {
     /// Nil on the last page.
     private(set) var continuationToken: String?
 
-    /// Refuses a page that may be incomplete, because callers delete files that no listed backup needs.
+    /// Parses a page. Throws if it may be incomplete, because callers delete the files that no listed backup needs.
     init(_ body: ByteBuffer, prefix: String) throws(RequestFailure) {
         guard let root = XMLNode.parse(body), root.name == "ListBucketResult" else {
             throw RequestFailure.notS3("the reply is not a bucket listing")

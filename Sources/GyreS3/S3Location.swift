@@ -1,6 +1,7 @@
 /// A bucket and a key prefix, written as `s3://BUCKET/PREFIX`.
 package struct S3Location: Hashable, Sendable, CustomStringConvertible {
-    /// A key has at most 1,024 bytes. The rest is left for the names under the prefix.
+    /// The maximum length of a prefix. An S3 key has at most 1,024 bytes, and the rest is left for the names under the
+    /// prefix.
     static let prefixBytesMax = 800
     private static let scheme = "s3://"
 
@@ -40,7 +41,8 @@ package struct S3Location: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Old Amazon buckets and other stores allow more names than Amazon does for new buckets.
+    /// Whether `name` can be a bucket name. The check is looser than Amazon's rules for new buckets, because old
+    /// buckets and other stores allow more names.
     private static func isBucketName(_ name: String) -> Bool {
         (3...255).contains(name.utf8.count) && name.isAlphanumeric(or: ".-_")
     }
@@ -53,7 +55,8 @@ package struct S3Location: Hashable, Sendable, CustomStringConvertible {
         guard !prefix.contains(where: \.isASCIIControl) else {
             throw S3Error.settings("the prefix of the s3:// URL contains a line break or another control character")
         }
-        // Proxies and some stores normalize such paths, which changes the key or invalidates the signature.
+        // Proxies and some stores normalize empty, `.` and `..` segments, which changes the key or invalidates the
+        // signature.
         for segment in prefix.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) {
             guard !["", ".", ".."].contains(String(decoding: segment, as: UTF8.self)) else {
                 throw S3Error.settings("the prefix of the s3:// URL must not contain '//', or '.' or '..' as a segment")

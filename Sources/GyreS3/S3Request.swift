@@ -19,7 +19,7 @@ struct S3Request: Sendable {
         let bytes: ByteBuffer
         /// In hexadecimal.
         let sha256: String
-        /// In Base64. Buckets with object lock refuse an upload without it.
+        /// The MD5 hash in Base64. Buckets with object lock refuse an upload without it.
         let md5: String
 
         init(_ bytes: ByteBuffer) {
@@ -38,7 +38,7 @@ struct S3Request: Sendable {
     static let keyBytesMax = 1_024
     /// The maximum size of an upload or download. Both are buffered in memory.
     static let objectBytesMax = 1 << 30
-    /// A page has at most 1,000 keys, and encoding can triple their length.
+    /// The maximum size of a page of a listing. A page has at most 1,000 keys, and encoding can triple their length.
     static let pageBytesMax = 8 << 20
 
     let operation: Operation

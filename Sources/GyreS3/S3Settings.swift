@@ -19,7 +19,8 @@ package struct S3Settings: Sendable {
     var stallTimeout = TimeAmount.seconds(30)
     var backoff = Backoff(first: .milliseconds(500), cap: .seconds(20))
     var listingEntriesMax = 1_000_000
-    /// A store may return pages with few or no entries, so the limit on entries alone does not bound a listing.
+    /// The maximum number of pages in a listing. A store may return nearly empty pages, so a limit on entries is not
+    /// enough.
     var listingPagesMax = 10_000
 
     /// An empty variable counts as unset. An error names the variable, but never repeats its value.

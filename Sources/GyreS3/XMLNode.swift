@@ -3,7 +3,7 @@ import NIOCore
 /// An element of an S3 reply. Attributes are ignored, and documents with a DTD are refused.
 struct XMLNode: Sendable {
     private static let depthMax = 16
-    /// A page of 1,000 objects has about 12,000 elements.
+    /// The maximum number of elements in a document. A listing page of 1,000 objects has about 12,000.
     private static let elementsMax = 100_000
 
     let name: String

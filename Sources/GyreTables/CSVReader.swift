@@ -15,8 +15,8 @@ struct CSVReader {
     /// Notes for the user about how the file was interpreted.
     private(set) var notes: [String] = []
 
-    /// Whether the file is a Gyre export. An export has no carriage returns in its cells, and guards text with
-    /// apostrophes.
+    /// Whether the file is a Gyre export. An export has no carriage returns in its cells, and puts an apostrophe before
+    /// text that a spreadsheet would convert (see `SpreadsheetText`).
     private var isExport: Bool { self.style.keyColumn == nil && self.columns.contains("base64") }
 
     /// Finds the header line, and detects the delimiter from it.

@@ -3,7 +3,8 @@
 /// The check ignores leading apostrophes, so that `unguarded` reverses `guarded` and leaves `'tis` unchanged.
 enum SpreadsheetText {
     private static let apostrophe = UInt8(ascii: "'")
-    /// Any word that begins with one of these counts as a month. Earlier exports were guarded by this rule, so it cannot be narrowed.
+    /// Any word that begins with one of these counts as a month. The set cannot shrink, because earlier exports added
+    /// apostrophes according to it.
     private static let monthPrefixes = Set(
         "jan feb mar apr may jun jul aug sep oct nov dec mär mrz mai okt dez fév avr jui aoû déc ene abr ago dic".split(
             separator: " "))
@@ -38,7 +39,7 @@ enum SpreadsheetText {
         guard needsNumber || SpreadsheetWords.weekdays.contains(word) else { return false }
         let start = String(decoding: text.utf8.drop { $0 == Self.apostrophe }.prefix(100), as: UTF8.self).lowercased()
         var parts = Self.wordsAndNumbers(in: start).dropFirst()
-        // The Portuguese weekdays are compounds.
+        // Skip the second word of a Portuguese weekday such as `segunda-feira`.
         if parts.first == "feira" { parts.removeFirst() }
         guard let next = parts.first else { return false }
         let isNumber = next.allSatisfy(\.isWholeNumber)

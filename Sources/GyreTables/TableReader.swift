@@ -36,7 +36,7 @@ package struct TableReader {
     private let style: TableStyle
     private var lines: LineReader
     private var csv: CSVReader?
-    /// The line number of each key seen so far, by hash. It is never iterated.
+    /// The line number of each key seen so far, by the key's hash. The dictionary is never iterated.
     private var seen: [UInt128: Int] = [:]
     /// The line on which the last row read begins.
     package private(set) var line = 0

@@ -9,7 +9,8 @@ final class WorkMeter: BackupMeter {
         let start = ContinuousClock.now
         var lastLine = ContinuousClock.now
         var isShown = false
-        /// The first progress since the last message. The time before it was spent waiting, or on other work.
+        /// The first progress report since the last message, from which the remaining time is estimated. Earlier time
+        /// was spent waiting, or on other work.
         var baseline: Baseline?
     }
 

@@ -151,7 +151,7 @@ struct BenchCommand: AsyncParsableCommand {
             written.formUnion(outcome.written)
             try await self.clean(written, settings, seeds)
             if let signal = outcome.signal { throw ExitCode.interrupted(by: signal) }
-            // The report lists the errors, but a script may check only the exit code.
+            // Fail if no operation succeeded, because a script may check only the exit code and not the report.
             let tallies = outcome.tallies.values
             let hasAnswers = tallies.contains { $0.count > $0.notFound || $0.notFound > 0 && isLoaded }
             if !hasAnswers, !isLoaded || tallies.contains(where: { $0.errorCount > 0 }) {

@@ -108,7 +108,7 @@ struct BenchReport {
         StandardStreams.writeLine("total: \(UInt64(self.ratePerSecond)) operations/s")
     }
 
-    /// Prints the ratio of each operation's rate to the earlier one, and warns of parameters that differ.
+    /// Prints the ratio of each operation's rate to its rate in `earlier`, and warns of parameters that differ.
     func printRatios(to earlier: EarlierBench) {
         let differences = self.parameters.compactMap { name, value -> String? in
             guard let before = earlier.fields[name], before != value.line else { return nil }
@@ -166,7 +166,7 @@ struct EarlierBench {
         self.path = path
         self.rates = document.operations.mapValues(\.perSecond)
         self.fields = Dictionary(fields.map { ($0.0, $0.1.line) }) { first, _ in first }
-        // `JSONReader` rounds a number above the range of Int64.
+        // Use the decoded seed, because `JSONReader` rounds a number above the range of Int64.
         self.fields["seed"] = document.seed.map { String($0) }
     }
 }

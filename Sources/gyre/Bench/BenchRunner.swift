@@ -279,7 +279,8 @@ final class BenchRunner {
 
     private func noteWritten(_ key: UInt64) { if self.settings.cleans { self.written.insert(key) } }
 
-    /// Writes a key only if it does not exist, so that a workload that only reads neither changes nor cleans up existing keys.
+    /// Writes a key only if it does not exist, so that a read-only workload never overwrites or later deletes existing
+    /// keys.
     private func insert(_ name: ObjectName, number: UInt64, _ client: Int, _ intended: UInt64) {
         guard self.respClients.isEmpty else {
             return self.respClients[client % self.respClients.count].setIfAbsent(name.key, self.value) { answer in

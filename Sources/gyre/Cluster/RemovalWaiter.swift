@@ -15,7 +15,8 @@ struct RemovalWaiter {
     let client: GyreClient
     let removed: Set<NodeID>
 
-    /// The removal has already succeeded, so a node that does not confirm it causes only a warning.
+    /// Waits for the nodes to confirm the removal. It has already succeeded, so a missing confirmation causes only a
+    /// warning.
     func wait() async throws {
         let deadline = ContinuousClock.now + Self.timeout
         while let reason = await self.reasonToWait() {

@@ -38,7 +38,8 @@ struct CollectionCommand: AsyncParsableCommand {
     @Option(parsing: .unconditionalSingleValue, help: "Add an element to the front of a list. Can be repeated.")
     var prepend: [String] = []
 
-    /// An error that is thrown here is shown with the usage of this command, not that of `gyre`.
+    /// Checks the changes early, so that an error is shown with the usage of this command instead of the usage of
+    /// `gyre`.
     func validate() throws { _ = try self.changes() }
 
     private func changes() throws -> [MemberChange] {

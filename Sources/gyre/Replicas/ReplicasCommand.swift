@@ -45,7 +45,8 @@ struct ReplicasCommand: AsyncParsableCommand {
             "to apply this plan, run: gyre replicas \(count)\(plan.risks.isEmpty ? "" : " --force")")
     }
 
-    /// Lowering N below the number of nodes gives the cluster fallbacks, just as adding a node does.
+    /// Returns the note about strict mode for `plan`, if any. Lowering N below the number of nodes creates fallback
+    /// nodes, just as adding a node does.
     private static func note(on plan: ReplicasPlan?, _ client: GyreClient) async throws -> String? {
         guard let plan else { return nil }
         return try await client.strictnessNote(owners: plan.shares.count, replicas: plan.after.replicas)

@@ -250,7 +250,7 @@ struct ServeCommand: AsyncParsableCommand {
         var log = Logger(label: "gyre", factory: StandardStreams.makeLogHandler)
         log.logLevel = level
         log = log.live
-        // Without background threads, the allocator still returns memory, but only while it is in use.
+        // Without this, the allocator returns unused memory to the system only while the process is active.
         Allocator.returnUnusedMemoryInBackground()
         // The metrics backend must be installed before the node creates its metrics.
         let exporter = listeners.http.map { _ in PrometheusExporter() }

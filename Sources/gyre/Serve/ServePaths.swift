@@ -49,7 +49,8 @@ enum ServePaths {
         try self.report(code, path: path, setting: setting)
     }
 
-    /// A missing permission is only a warning, because the node often runs as another user than the check.
+    /// Reports the `errno` value `code` for `path`. A missing permission is only a warning, because the node often runs
+    /// as a different user than the check.
     private static func report(_ code: Int32, path: String, setting: String) throws(CommandFailure) {
         guard code == EACCES else {
             let reason = String(cString: strerror(code))

@@ -20,10 +20,10 @@ struct ClusterOptions: ParsableArguments {
     @Flag(help: "Print the result or error as JSON.") var json = false
     @Option(help: "Request timeout, such as 500ms or 2s.") var timeout = TimeText(seconds: 1)
 
-    /// Runs `body` with a client of the cluster, and closes it afterwards.
+    /// Runs `body` with a client of the cluster, and closes the client afterwards.
     ///
-    /// A command stays with the cluster in which it began, so that a backup or an import never continues in another one. Only
-    /// commands that show the current state again and again pass `adoptsNewCluster`.
+    /// A command stays with the cluster in which it began, so that a backup or an import never continues in another
+    /// cluster. Only commands that poll and display the current state pass `adoptsNewCluster`.
     func withClient(adoptsNewCluster: Bool = false, _ body: (GyreClient) async throws -> Void) async throws {
         try await reportingFailures(json: self.json) {
             var options = ClientOptions()

@@ -63,8 +63,8 @@ struct KeyText: ExpressibleByArgument {
             }.joined()
     }
 
-    /// Whether `scalar` requires the encoded form. ASCII control characters could break the line, and a terminal must
-    /// not interpret any character.
+    /// Whether `scalar` requires the encoded form: it is an ASCII control character, which could break the line, or the
+    /// output is a terminal that would interpret it.
     private static func isHard(_ scalar: Unicode.Scalar) -> Bool {
         scalar.value < 32 || StandardStreams.isTerminal && TerminalText.isActive(scalar)
     }

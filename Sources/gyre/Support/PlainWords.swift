@@ -30,8 +30,8 @@ enum PlainWords {
         return words + ["--", value]
     }
 
-    /// Whether the arguments only ask for the help or the version. A `-h` among other words might be the value of a
-    /// script's variable, so it counts only where the command does not expect a key, value or name.
+    /// Whether the arguments only ask for the help or the version. A `-h` among other words might be data that a script
+    /// passed, so it counts only where the command does not expect a key, value or name.
     static func askForHelp(_ arguments: [String]) -> Bool {
         let line = CommandLineWords(arguments)
         let rest = arguments.dropFirst(line.places(of: .command).count)

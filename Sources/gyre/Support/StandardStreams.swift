@@ -8,7 +8,8 @@ enum StandardStreams {
     /// that descriptor and receive the process's output. Call this before anything else is opened.
     static func openMissing() {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
-            // `open` uses the lowest free descriptor. It is write-only, so that a read fails instead of being empty.
+            // `open` uses the lowest free descriptor. Opening write-only makes a read fail instead of returning no
+            // data.
             _ = open("/dev/null", O_WRONLY)
         }
     }

@@ -16,7 +16,8 @@ struct ClientTarget {
     var login: ClientLogin?
     /// The hint to show if no node responds and the addresses came from a file.
     var hintIfUnreachable: String?
-    /// The hint to show instead if the error already names its cause, such as a wrong port or missing TLS.
+    /// The hint that replaces `hintIfUnreachable` if the error already names its cause, such as a wrong port or missing
+    /// TLS.
     var hintIfRejected: String?
     /// The hint to show if access is denied. It is set only when it is more specific than the client library's.
     var hintIfDenied: String?

@@ -24,7 +24,8 @@ struct ExportCommand: AsyncParsableCommand {
 
     func run() async throws {
         let name = ExportName(self.file)
-        // Otherwise --bucket would be refused for o.csv.gz, and the message would not name the cause.
+        // Check the name first. For a name such as o.csv.gz, `style(for:)` would otherwise reject --bucket, hiding the
+        // real cause.
         if self.table.format(for: self.file) == nil, let objection = name.objection(to: nil, isFormatGiven: false) {
             throw ValidationError(objection)
         }

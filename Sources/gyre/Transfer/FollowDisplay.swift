@@ -2,8 +2,8 @@ import GyreBackup
 import GyreReports
 import Synchronization
 
-/// The status line of an import that follows a server. It stops showing "in sync" as soon as that is no longer proven.
-/// Thread-safe.
+/// The status line of `gyre import --follow`, which `Follower` updates after each round of copying. It stops showing
+/// "in sync" as soon as that is no longer proven. Thread-safe.
 final class FollowDisplay: Sendable {
     /// The state of the copy relative to the source.
     enum Finding: Equatable {
@@ -41,7 +41,7 @@ final class FollowDisplay: Sendable {
         self.state = Mutex(State(copiedUpTo: copiedUpTo))
     }
 
-    /// Records the end of a round. `copiedUpTo` is nil if the round proves nothing.
+    /// Records the end of a round. `copiedUpTo` is nil unless the round proves that all earlier writes were copied.
     func advance(copiedUpTo: ContinuousClock.Instant?, copiedCount: Int) {
         self.state.withLock { state in
             state.copiedUpTo = copiedUpTo ?? state.copiedUpTo

@@ -10,7 +10,7 @@ import Synchronization
 final class Follower {
     /// The longest time that a round may take for its result to count as current.
     private static let freshTime = Duration.seconds(1)
-    /// How often outstanding keys are retried even if they have not changed.
+    /// How often the `OutstandingKeys` are retried even if they have not changed.
     private static let retryInterval = Duration.seconds(5)
     private static let warningsMax = 1_000
 
@@ -69,7 +69,7 @@ final class Follower {
         }
     }
 
-    /// Copies the last changes with `pass`, which goes through all keys, and returns the comparison.
+    /// Copies the last changes with `pass`, which goes through all keys. Returns the tally of the final pass.
     func finish(pass: (_ writes: Bool) async throws -> ImportTally) async throws -> ImportTally {
         let before = try await self.server.currentStatus()
         _ = try await self.replica?.take(upTo: before.offset)
@@ -88,7 +88,7 @@ final class Follower {
         let status = try await self.server.status()
         let began = ContinuousClock.now
         self.status = status
-        // A server without replicas may stop advancing its replication offset.
+        // Check that the replica is connected, because a server without replicas may stop advancing its offset.
         let isAttached = self.replica?.isAttached ?? true
         let changes = try await self.replica?.take(upTo: status.offset)
         let tally = try await self.copy(changes?.keys)
@@ -115,7 +115,7 @@ final class Follower {
     private func isStillTrue(_ status: SourceStatus, since began: ContinuousClock.Instant) async throws -> Bool {
         if self.replica == nil, let hasChanged = try await self.server.status().hasChanged(since: status) {
             if !hasChanged { return true }
-            // The server counts the writes to all databases together.
+            // The server counts writes to all databases together, so a change is conclusive only if all are imported.
             if self.server.address.database == nil { return false }
         }
         return .now - began < Self.freshTime

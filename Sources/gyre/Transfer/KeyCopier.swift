@@ -5,8 +5,8 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// Compares the keys of a source with the cluster, and copies those that differ. It remembers what it has copied,
-/// because that proves that it may replace a key later. Not thread-safe.
+/// Compares the keys of a source with the cluster, and copies those that differ. It remembers a fingerprint of each
+/// copied value, so that it can later replace its own copies without replacing a client's write. Not thread-safe.
 final class KeyCopier {
     private struct Note {
         var copied: Fingerprint?
@@ -20,7 +20,7 @@ final class KeyCopier {
         let expiry: UInt64?
         var copied: Fingerprint?
         var outcome: ImportTally.Outcome?
-        /// Why the cluster could not read or write the key.
+        /// The error with which reading or writing the key in the cluster failed, if any.
         var failure: KeyFailure?
     }
 
@@ -251,7 +251,8 @@ final class KeyCopier {
                 items[place].copied = change.wanted
                 continue
             }
-            // A blind write beside a deleted or expired record gets the lower limit for siblings. Retry with a read.
+            // A blind write becomes a sibling of a deleted or expired record, which lowers its size limit. Retry with a
+            // read.
             let code = (error as? GyreError)?.code
             if isBlind && code == .tooLarge || code == .exists && attempt < LoadMode.attemptsMax {
                 items[place] = try await Self.settle(

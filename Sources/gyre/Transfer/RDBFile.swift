@@ -27,11 +27,11 @@ final class RDBFile: KeySource {
     private var pace: SyncPace?
     /// How many bytes were written.
     private(set) var length = 0
-    /// False when the import follows changes, because changed keys are read with `DUMP`.
+    /// Whether the file may contain long lists. False with `--follow`, because changed keys are then read with `DUMP`.
     var takesLongLists = true
     /// The databases whose collections may be large.
     var largeDatabases: Set<Int> = []
-    /// What the last complete `read` has learned about the file.
+    /// Information about the file's origin, from the last complete `read`.
     private(set) var origin = RDBOrigin()
 
     private init(_ descriptor: Int32, name: String) throws(InputError) {

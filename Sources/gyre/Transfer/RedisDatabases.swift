@@ -168,7 +168,7 @@ final class RedisDatabases: Sendable {
             isOwn: key.date == self.date)
     }
 
-    /// How to write a key that has been compared.
+    /// Returns the `LoadMode` for writing a key that has been compared with the source.
     func mode(for name: ObjectName, wasAbsent: Bool, overwrites: Bool) async throws -> LoadMode {
         let isStrict = try await Self.withRetries { try await self.strictKeys.contains(name) }
         return LoadMode(isStrict: isStrict, wasAbsent: wasAbsent, overwrites: overwrites)
@@ -200,7 +200,8 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    /// Like `write`, but for any bucket. A bucket that keeps siblings does not support intents.
+    /// Like `write`, but for any bucket. A bucket that keeps siblings does not support `Intent`, so its expiry is sent
+    /// as a TTL.
     func put(
         _ name: ObjectName, _ value: RedisValue, _ metadata: VersionMetadata = .none, expiry: UInt64?,
         over context: VersionVector, mode: LoadMode, keepsSiblings: Bool = false

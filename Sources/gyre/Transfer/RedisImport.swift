@@ -129,7 +129,7 @@ final class RedisImport {
         return try RDBFile.open(self.command.source)
     }
 
-    /// Decides whether a file may have only one shard's part of the keys.
+    /// Sets `pruneObjection` if the file may contain only one shard of a Redis Cluster.
     private func judge(_ origin: RDBOrigin) {
         let name = self.command.source
         if origin.isShard {
@@ -217,7 +217,8 @@ final class RedisImport {
             }
             self.meter.show { _ in "checking: \(countText(self.planned, "key"))" }
         }
-        // A Gyre export may be the last copy of a cluster, and its keys cannot be changed to fit the limits.
+        // Do not reject a Gyre export: it may be the last copy of a cluster, and its keys cannot be changed to fit the
+        // limits.
         let isExport = (source as? RDBFile)?.origin.isGyreExport == true
         if refused.total > 0, !self.command.dryRun, !isExport {
             for line in refused.lines() { self.meter.warn(line) }

@@ -151,8 +151,8 @@ final class SourceServer: KeySource {
         return nil
     }
 
-    /// Throws if the key belongs to another shard. The node is then receiving it in a slot migration, which a replica
-    /// does not report.
+    /// Throws if the key's hash slot belongs to another shard. The server is then receiving the key in a slot
+    /// migration, which the status of a Redis replica does not show.
     func checkOwnership(of key: SourceKey) throws {
         guard self.verified?.shard?.serves(key.key) == false else { return }
         throw InputError(
