@@ -12,10 +12,10 @@ package struct ByteWriter: ~Copyable {
     @usableFromInline var memory: UnsafeMutableRawBufferPointer
     /// Where the next byte goes, as an index of the buffer.
     @usableFromInline package internal(set) var writerIndex: Int
-    /// What was written before `buffer`; nil unless the writer was created by `inParts`.
+    /// The buffers that precede `buffer` in the output. Nil unless the writer was created by `inParts`.
     private var parts: [ByteBuffer]?
 
-    /// Shorter buffers are always copied.
+    /// Buffers shorter than this are copied, even by a writer from `inParts`.
     private static var partBytesMin: Int { 256 << 10 }
 
     /// Creates an empty writer with room for `capacity` bytes.

@@ -1,12 +1,12 @@
-/// What a write does to the stored data, which decides how much of a disk's reserve it may use
+/// The effect of a write on disk usage, which decides how much of a disk's reserve the write may use
 /// (docs/internals/storage.md#a-full-disk).
 package enum DiskNeed: UInt8, Comparable, Sendable {
     // On the wire; never renumber.
-    /// It adds data, and is the first to be refused.
+    /// The write adds data. Such writes are refused first.
     case addition = 0
-    /// It may grow a little, but clients need it to consume data, as with `XREADGROUP` and `EXPIRE`.
+    /// The write may add a little data, but clients need it to consume data, as with `XREADGROUP` and `EXPIRE`.
     case update = 1
-    /// It only removes members from a collection.
+    /// The write only removes members from a collection.
     case removal = 2
 
     /// A lower need is refused earlier as the disk fills.

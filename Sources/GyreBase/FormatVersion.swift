@@ -46,7 +46,7 @@ extension FormatVersion {
     package static let subscriptionCounts = Self(rawValue: 9)
     /// Transactions are prepared on disk. An older program would apply half of one.
     package static let transactions = Self(rawValue: 10)
-    /// Buckets with `conflicts=lww` merge by six rules. An older program would bring deleted data back.
+    /// Buckets with `conflicts=lww` follow the merge rules of `Heads`. An older program would bring deleted data back.
     package static let merging = Self(rawValue: 11)
     /// Users have rules for keys, channels and commands. An older program would not enforce them.
     package static let rules = Self(rawValue: 12)
@@ -58,7 +58,7 @@ extension FormatVersion {
     package static let streams = Self(rawValue: 14)
     /// Long lists are stored in segments. An older program would show a list without most of its elements.
     package static let segments = Self(rawValue: 15)
-    /// Locks have a shorter lease, and the grant carries the value.
+    /// Locks have a shorter lease, and the reply that grants a lock carries the key's value.
     package static let quickLocks = Self.segments
     /// Regions and the change log. An older program would drop tombstones that other regions need.
     package static let regions = Self(rawValue: 16)
@@ -76,14 +76,15 @@ extension FormatVersion {
     package static let largeValues = Self(rawValue: 22)
     /// Transactions validate their reads when they prepare, and prepare and accept in one step.
     package static let fastCommits = Self.largeValues
-    /// Regions replay each other's journal entries. An older program would ship a replayed write back, and would lose
-    /// the hidden numbers of its entry.
+    /// Regions replay each other's journal entries. An older program would send a replayed write back to its region,
+    /// and would lose the `HiddenNumbers` of its entry.
     package static let regionReplay = Self(rawValue: 23)
     /// Nodes take consistent cuts for backups, and admit one backup per destination.
     package static let backupCuts = Self(rawValue: 24)
     /// Nodes report changed keys to the nodes whose clients cache values. An older program would report none.
     package static let tracking = Self(rawValue: 25)
-    /// Owners report open promises, nodes probe each other's clocks, and puts carry more conditions.
+    /// Owners report ballots that they have promised but not stored, nodes probe each other's clocks, and puts carry
+    /// more conditions.
     package static let openPromises = Self(rawValue: 26)
     /// The format that this program reads, and writes once all members read it.
     package static let newest = Self.openPromises
@@ -136,9 +137,9 @@ extension FormatVersion {
     package struct Row: Sendable {
         /// The format.
         package let format: FormatVersion
-        /// The first version of Gyre that reads it.
+        /// The first version of Gyre that reads the format.
         package let firstRelease: String
-        /// When it reaches the disk.
+        /// When the format is recorded in the data directory.
         package let diskUpgrade: DiskUpgrade
 
         fileprivate init(_ format: FormatVersion, firstRelease: String, diskUpgrade: DiskUpgrade) {

@@ -1,6 +1,4 @@
 /// A point in the 64-bit space that keys and virtual nodes are hashed to (Dynamo §4.2).
-///
-/// Pure value; safe from any thread.
 @usableFromInline
 package struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The position, 0 to 2^64 − 1, clockwise.

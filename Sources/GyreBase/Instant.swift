@@ -1,6 +1,6 @@
 /// Time since the process (or the simulated world) started, on the injected monotonic clock.
 ///
-/// Resolution one nanosecond, range 292 years. Pure value; safe from any thread.
+/// The resolution is one nanosecond, and the range is 292 years.
 @usableFromInline
 package struct Instant: Hashable, Comparable, Sendable {
     /// Nanoseconds since the start; never negative in practice, but signed so that subtraction is safe.
@@ -35,8 +35,7 @@ package struct Instant: Hashable, Comparable, Sendable {
 
 /// A length of time in whole nanoseconds.
 ///
-/// `Duration` is 128 bits wide; this one is a machine word, because every request carries several.
-/// Pure value; safe from any thread.
+/// It is one machine word, whereas `Duration` is 128 bits wide. This matters because every request carries several.
 @usableFromInline
 package struct TimeSpan: Hashable, Comparable, Sendable {
     /// The length; may be negative.

@@ -66,8 +66,8 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
 
     // swift-format-ignore: NoLeadingUnderscores
-    /// What `Dictionary` and `Set` call. The token is already a hash, so it is only mixed with the table's seed instead
-    /// of going through SipHash.
+    /// The hash function that `Dictionary` and `Set` call. The token is already a hash, so it is only mixed with the
+    /// table's seed instead of going through SipHash.
     @inlinable
     package func _rawHashValue(seed: Int) -> Int {
         let product = (self.token.rawValue ^ UInt64(truncatingIfNeeded: seed))

@@ -1,8 +1,9 @@
 package import GyreBase
 
-/// The ballots of one record, and the versions that they pin (docs/internals/strict-keys.md). Pure value.
+/// The ballots of one record (docs/internals/strict-keys.md). A ballot *pins* the versions that were proposed under it.
 ///
-/// A *marked* version exists only while a ballot pins it. An *unmarked* version also exists until a write supersedes it.
+/// A *marked* version is kept only while a ballot pins it, so a higher ballot can drop it. An *unmarked* version is
+/// kept until a write supersedes it, even if no ballot pins it.
 package struct Ballots: Hashable, Sendable {
     /// The highest ballot of one cluster.
     package struct Entry: Hashable, Sendable {
@@ -91,7 +92,7 @@ extension Siblings {
             && self.versions.allSatisfy { self.ballots.marks($0.dot) }
     }
 
-    /// Whether both have the same ballots and versions. Their contexts may differ by writes that were dropped.
+    /// Whether this record and `other` have the same ballots and versions. Their contexts may differ by dropped writes.
     package func agrees(with other: Siblings) -> Bool {
         self.ballots == other.ballots && self.versions.elementsEqual(other.versions) { $0.dot == $1.dot }
     }

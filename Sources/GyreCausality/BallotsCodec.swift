@@ -97,7 +97,7 @@ extension Ballots {
         return 0
     }
 
-    /// The cluster and the ballot of a prefix that `encodeUsual` wrote; nil for any other record.
+    /// The cluster and ballot of a record whose prefix was written by `encodeUsual`, or nil for any other record.
     static func usual(in record: ByteBuffer) -> (cluster: UInt64, ballot: WriteBallot)? {
         record.withUnsafeReadableBytes { bytes in
             guard bytes.count > Self.usualPrefixBytes, bytes[0] == Self.firstByte, bytes[1] == Self.usualBytes,
@@ -117,7 +117,7 @@ extension Siblings {
         record.withUnsafeReadableBytes { $0.first == Ballots.firstByte }
     }
 
-    /// An encoded record in the form that clients and older programs read. The result is a slice of `record`.
+    /// Strips the ballot prefix, which clients and older programs cannot read. The result is a slice of `record`.
     package static func withoutBallots(_ record: ByteBuffer) -> ByteBuffer {
         var rest = record
         rest.moveReaderIndex(forwardBy: record.withUnsafeReadableBytes(Ballots.prefixBytes))

@@ -10,11 +10,11 @@ struct ControlField {
 
     /// An encoded `Counter`.
     static let tally = ControlField("\0tally")
-    /// Present if the value is the sum of a counter, not a value that was put.
+    /// Present if the value is the sum of a counter, rather than a value that a client set.
     static let summed = ControlField("\0sum")
     /// The put adds the number in this field instead of storing its value.
     static let addition = ControlField("\0add")
-    /// The tally that the writer has read. The coordinator removes it before storing the version.
+    /// The `Counter` that the writer has read. The coordinator removes it before storing the version.
     static let read = ControlField("\0read")
     /// The put deletes its key.
     static let end = ControlField("\0end")
@@ -28,7 +28,7 @@ struct ControlField {
     static let lifetime = ControlField("\0life")
     /// The writes whose members were removed when another value or a delete replaced a collection.
     static let seen = ControlField("\0seen")
-    /// The original expiry of a retired version, and whether its value was dropped.
+    /// The original expiry of a retired (long expired) version, and whether its value was dropped.
     static let retired = ControlField("\0retired")
     /// An `Intent`. The coordinator removes it before storing the version.
     static let intent = ControlField("\0intent")
@@ -117,7 +117,7 @@ extension VersionMetadata {
         return VersionMetadata(encoded: writer.finish())
     }
 
-    /// A copy with only the parts that `Heads` reads.
+    /// A copy with only the collection type and the control fields that `Heads` needs to merge siblings.
     var head: VersionMetadata {
         guard !self.isEmpty else { return self }
         let controls = [ControlField.tally, .summed, .end, .lifetime, .seen, .retired].compactMap { field in

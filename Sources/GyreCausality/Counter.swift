@@ -20,7 +20,7 @@ package struct Counter: Hashable, Sendable {
         mutating func forget() { (self.seen, self.seenBy) = (self.added, self.addedBy) }
     }
 
-    /// The put that increments are added to.
+    /// The value that was last put, to which increments are added.
     struct Base: Hashable, Sendable {
         let time: HybridTime
         let dot: Dot
@@ -55,7 +55,7 @@ package struct Counter: Hashable, Sendable {
         }
     }
 
-    /// The sum, clamped to 64 bits. Nil if the base is not an integer.
+    /// The base value plus all increments, clamped to 64 bits. Nil if the base value is not an integer.
     package var value: Int64? {
         guard let start = self.base.map(\.value) ?? .some(0) else { return nil }
         return Int64(clamping: self.parts.reduce(Int128(start)) { $0 + Int128($1.part.added &- $1.part.seen) })
@@ -77,7 +77,7 @@ package struct Counter: Hashable, Sendable {
         for (author, theirs) in other.parts {
             self.change(author) { part in
                 if theirs.addedBy > part.addedBy { (part.added, part.addedBy) = (theirs.added, theirs.addedBy) }
-                // If the tags are equal, a part that was reset by `addAnew` is the later one.
+                // If `seenBy` is equal on both sides, a part that `addAnew` has reset to 0 is newer.
                 if theirs.seenBy > part.seenBy || theirs.seenBy == part.seenBy && theirs.seen == 0 {
                     (part.seen, part.seenBy) = (theirs.seen, theirs.seenBy)
                 }
@@ -95,15 +95,15 @@ package struct Counter: Hashable, Sendable {
         if let base = self.base { self.base = Base(time: base.time, dot: base.dot, value: 0, isOver: true) }
     }
 
-    /// Forgets the increments that the writer of `other` has seen and no longer has.
+    /// Marks as removed the increments that the writer of `other` has seen and no longer has.
     mutating func forgetIncrements(missingIn other: Counter, hasSeen: (Dot) -> Bool) {
         for (index, (author, part)) in self.parts.enumerated() where part.addedBy > other.lastAdded(by: author) {
             if hasSeen(Dot(node: author, counter: part.addedBy)) { self.parts[index].part.forget() }
         }
     }
 
-    /// The parts that are newer than those in `other`. If `author` is given, only that coordinator's part is
-    /// considered.
+    /// A counter with only the per-coordinator totals that are newer than those in `other`. If `author` is given, only
+    /// that coordinator's total is considered.
     func parts(newerThan other: Counter, of author: NodeID? = nil) -> Counter {
         var newer = Counter()
         newer.parts = self.parts.filter {
@@ -116,7 +116,7 @@ package struct Counter: Hashable, Sendable {
 
     var isEmpty: Bool { self.base == nil && self.parts.isEmpty }
     var livingBase: Base? { self.base?.isOver == false ? self.base : nil }
-    /// Whether an increment still counts.
+    /// Whether any increment has not been removed by a later put or delete.
     var hasIncrements: Bool { self.parts.contains { $0.part.addedBy > $0.part.seenBy } }
 
     /// Whether this tally's base or one of its increments still counts in `joined`, a join that includes it.
@@ -125,8 +125,8 @@ package struct Counter: Hashable, Sendable {
             || joined.parts.contains { self.lastAdded(by: $0.author) > $0.part.seenBy }
     }
 
-    /// Like `add`, but restarts a part at 0 if it is absent or fully seen. The new `seen` then wins every join, so an
-    /// old `seen` total is never subtracted from the new sum.
+    /// Like `add`, but restarts the coordinator's total at 0 if it is absent or all its increments were removed. The
+    /// new `seen` then wins every join, so an old `seen` total is never subtracted from the new sum.
     mutating func addAnew(_ change: Int64, by dot: Dot) {
         self.change(dot.node) { if $0.addedBy <= $0.seenBy { $0 = Part(seenBy: dot.counter - 1) } }
         self.add(change, by: dot)
@@ -219,8 +219,8 @@ package struct Counter: Hashable, Sendable {
         return metadata.with(controls + [(.read, Counter(read, at: now).encoded)])
     }
 
-    /// What a put supersedes. An increment that does not carry what was read is added to the coordinator's own record, so it must not
-    /// supersede more than that.
+    /// The versions that a put supersedes. An increment without a `read` control field is added to the coordinator's
+    /// local record, so it must supersede only the versions in that record.
     package static func superseded(by metadata: VersionMetadata, seen: Seen) -> Seen {
         guard case .given = seen, metadata.control(.addition) != nil, metadata.control(.read) == nil,
             metadata.intent.map({ $0.has(.prepared) || $0.has(.hyperLogLog) }) != true
@@ -244,8 +244,8 @@ package struct Counter: Hashable, Sendable {
         let change = version.metadata.increment
         let isEnd = version.isGone
         if version.collectionKind != nil {
-            // The members carry everything that a join needs, except this coordinator's increments in concurrent
-            // siblings.
+            // A collection needs no tally field, because its members carry their own counters. Only this coordinator's
+            // increments in concurrent siblings must be added.
             guard isEnd else {
                 return Collection.stored(version.withoutControls, beside: siblings.versions.filter { !covered($0) })
             }

@@ -41,7 +41,8 @@ package struct HybridTime: Hashable, Comparable, Sendable {
 package struct HybridClock: Sendable {
     /// The latest timestamp that was issued or accepted.
     package private(set) var last: HybridTime
-    /// While the clock is ahead of the wall clock, it advances from this time, which it had at this instant.
+    /// A reference point. While the clock is ahead of the wall clock, its time is `ahead.wall` plus the time that has
+    /// elapsed since `ahead.instant`.
     private var ahead = Now(instant: .start, wall: WallTime(milliseconds: 0))
 
     /// How far ahead of the wall clock a timestamp may be. A later one comes from a faulty clock, and must not pull the

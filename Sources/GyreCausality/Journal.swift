@@ -4,8 +4,8 @@ package import NIOCore
 /// A position in a *journal*, which is a value that is written once and then appended to
 /// (docs/internals/collections.md).
 ///
-/// The metadata of a journal has its final mark. A mark includes a checksum of all bytes of the value. A version
-/// can therefore be sent with only its last entries, as a *tail*, to a node that has the earlier ones.
+/// A journal's metadata contains the mark of its end. A mark includes a checksum of all preceding bytes. A version can
+/// therefore be sent with only its last entries, as a *tail*, to a node that has the earlier entries.
 package struct JournalMark: Hashable, Sendable {
     /// Identifies the journal. It is the checksum of the first entry.
     package private(set) var name: UInt64 = 0
@@ -17,10 +17,10 @@ package struct JournalMark: Hashable, Sendable {
     /// The position before the first entry. A reader that has no part of a journal uses this mark.
     package static let start = JournalMark()
 
-    /// With this mark a get asks for all entries, even of a large journal. No journal has it.
+    /// A special mark with which a get requests all entries, even of a large journal. It is not a real position.
     package static let whole = JournalMark(checksum: 1)
 
-    /// With this mark a head-only get asks that values are not even read from disk. No journal has it.
+    /// A special mark with which a get requests metadata only, without reading values. It is not a real position.
     package static let head = JournalMark(checksum: 2)
 
     /// The size of an encoded mark whose length is below 4 GiB.
@@ -28,8 +28,8 @@ package struct JournalMark: Hashable, Sendable {
 
     private init(checksum: UInt64 = 0) { self.checksum = checksum }
 
-    /// With this mark a get asks for a *page* of this journal: a bounded number of its bytes from `offset` on. The
-    /// value of the answer is that page, and not a tail.
+    /// A special mark with which a get requests a *page* of this journal: a bounded number of bytes from `offset` on.
+    /// The response's value is then that page instead of a tail.
     package func page(at offset: Int) -> JournalMark {
         var mark = JournalMark.whole
         mark.name = self.name
@@ -37,7 +37,7 @@ package struct JournalMark: Hashable, Sendable {
         return mark
     }
 
-    /// Whether it asks for a page.
+    /// Whether this mark requests a page (see `page(at:)`).
     package var isPage: Bool { self.checksum == Self.whole.checksum && self.name != 0 }
 
     /// Appends name (8), checksum (8) and length (4). A length that 4 bytes cannot hold is 0xFFFFFFFF and 8 more bytes.
@@ -99,8 +99,8 @@ struct JournalEntry {
         self.bytes = try reader.readCounted(bytesMax: Version.valueBytesMax)
     }
 
-    /// The entry of a put, or several with the same dot for a long value of a large collection. Returns nil if such a
-    /// value cannot be read.
+    /// Encodes a put as a journal entry. A long value of a large collection is split into several entries with the same
+    /// dot. Returns nil if such a value cannot be decoded.
     fileprivate static func encoded(_ put: Version, pieceBytes: Int?) -> ByteBuffer? {
         let bytes = put.value.readableBytes
         var writer = ByteWriter(capacity: 40 + bytes + (pieceBytes == nil ? 0 : bytes / 64))

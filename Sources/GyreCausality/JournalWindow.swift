@@ -2,7 +2,6 @@ import GyreBase
 package import NIOCore
 
 /// The part of a large collection's journal that is still stored (docs/internals/collections.md#large-collections).
-/// Pure value.
 package struct JournalWindow: Hashable, Sendable {
     /// The mark before the oldest entry that is stored.
     package let start: JournalMark
@@ -48,7 +47,7 @@ package struct JournalTrim: Hashable, Sendable {
 }
 
 extension VersionMetadata {
-    /// Nil unless it is the metadata of a put that writes a large collection.
+    /// The trimming instructions, or nil unless this is the metadata of a put of a large collection.
     package var trim: JournalTrim? { self.control(.trim).flatMap(JournalTrim.init) }
 
     /// A copy with `trim` added, for a put that writes a large collection.
@@ -61,7 +60,8 @@ extension VersionMetadata {
 }
 
 extension Version {
-    /// Nil unless it is the journal of a large collection. The window follows the mark in the same field.
+    /// The stored part of a large collection's journal, or nil for any other version. It is encoded after the mark in
+    /// the `journal` control field.
     package var journalWindow: JournalWindow? {
         guard let field = self.metadata.control(.journal), field.readableBytes > 2 * JournalMark.encodedBytesMin else {
             return nil

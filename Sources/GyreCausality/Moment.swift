@@ -6,9 +6,9 @@ package import GyreBase
 /// node's writes are classified without a clock. Writes of other nodes, such as one that was down, are classified by
 /// their timestamps. Safe to use from any thread.
 package struct Moment: Hashable, Sendable {
-    /// By author, the first dot that had not been issued.
+    /// For each node that was asked, the first dot that it had not issued yet.
     package private(set) var unissued: VersionVector
-    /// The latest timestamp known to the nodes that were asked.
+    /// The latest timestamp known to the nodes in `unissued`. It classifies the writes of all other nodes.
     package private(set) var date: HybridTime
 
     package init(unissued: VersionVector = VersionVector(), date: HybridTime = .zero) {
@@ -45,7 +45,7 @@ package struct Moment: Hashable, Sendable {
 // MARK: - Bytes
 
 extension Moment {
-    /// Appends the dots, then the date.
+    /// Appends `unissued`, then `date`.
     package func encode(into buffer: inout ByteWriter) {
         self.unissued.encode(into: &buffer)
         buffer.writeInteger(self.date.rawValue)

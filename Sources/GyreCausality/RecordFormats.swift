@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// Which format a program must support to read a record, and the form of a record for an older program.
+/// Determines the format that a record requires, and converts records for older programs.
 extension Siblings {
     /// The oldest of the formats `first`, `ballots` and `largeValues` that can represent an encoded record.
     ///

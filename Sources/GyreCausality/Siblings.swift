@@ -192,7 +192,7 @@ package struct Siblings: Hashable, Sendable {
 
 // MARK: - Merge
 
-/// What a merge did.
+/// The result of merging two records.
 package struct MergeOutcome: Hashable, Sendable {
     /// The record changed, so the replica must write it.
     package var changed = false
@@ -297,7 +297,8 @@ extension Siblings {
 }
 
 extension Version {
-    /// Chooses between two forms of the version with one dot. The retired form wins; any other difference is a clash.
+    /// Chooses between two copies of a version with the same dot. A retired copy (`isEnded`) wins over the original.
+    /// Any other difference is reported as a clash.
     mutating func reconcile(with other: Version, _ outcome: inout MergeOutcome) {
         if self.isEnded == other.isEnded {
             guard self != other else { return }

@@ -116,8 +116,8 @@ extension Siblings {
         return try VersionVector(decoding: &reader)
     }
 
-    /// A record of `recordBytes` bytes without its value, given only its beginning. Nil unless it has exactly one
-    /// version, which is not a journal, and `beginning` has everything that precedes the value.
+    /// Builds a record with an empty value from the `beginning` of a record of `recordBytes` bytes. Returns nil unless
+    /// the record has exactly one version, which is not a journal, and `beginning` has everything before the value.
     package static func head(ofRecordBeginningWith beginning: ByteBuffer, recordBytes: Int) -> ByteBuffer? {
         var reader = ByteReader(beginning)
         guard let summary = try? self.readSummary(from: &reader), summary.versionCount == 1, !summary.hasJournal,
@@ -137,11 +137,11 @@ extension Siblings {
     }
 
     /// The fast path for an ordinary put, which does not decode the replaced value. Returns the new record and its
-    /// context. Returns nil unless `record` has a single version that is older and was seen, and neither version has
-    /// metadata.
+    /// context. Returns nil unless `record` has a single version that is older than `version` and covered by `seen`,
+    /// and neither version has metadata.
     ///
-    /// A record with ballots takes this path only if its version is marked, and `proposal` has a higher ballot of the
-    /// same cluster.
+    /// A record with ballots takes this path only if its version is marked (see `Ballots`), and `proposal` has a higher
+    /// ballot of the same cluster.
     package static func replacing(
         _ record: ByteBuffer, by version: Version, seen: Seen, proposal: WriteProposal? = nil
     ) -> (ByteBuffer, VersionVector)? {

@@ -16,7 +16,7 @@ package struct Version: Hashable, Sendable {
     /// The value itself, at most `valueBytesMax` bytes.
     package let value: ByteBuffer
 
-    /// The longest value that is decoded. What clients may store is configured lower (32 MiB by default).
+    /// The maximum value size that the decoder accepts. The limit for clients is lower (32 MiB by default).
     package static let valueBytesMax = 256 << 20
 
     package init(dot: Dot, time: HybridTime, expiry: WallTime?, metadata: VersionMetadata, value: ByteBuffer) {

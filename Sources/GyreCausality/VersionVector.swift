@@ -42,7 +42,7 @@ package struct VersionVector: Hashable, Sendable {
         return index < self.entries.count && self.entries[index].node == node ? self.entries[index].counter : 0
     }
 
-    /// True when the write named `dot` is in this causal past.
+    /// Whether the vector includes the write `dot`.
     package func covers(_ dot: Dot) -> Bool { self.counter(of: dot.node) >= dot.counter }
 
     /// True when every dot that `other` covers is covered here too; equal vectors descend from each other.

@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// The position of a write in the order of all writes to a strict key (docs/internals/strict-keys.md). Pure value.
+/// The position of a write in the order of all writes to a strict key (docs/internals/strict-keys.md).
 @usableFromInline
 package struct WriteBallot: Hashable, Comparable, Sendable {
     /// Lower than every ballot that a node issues. It stands for a record without a ballot.
@@ -41,7 +41,7 @@ package struct WriteBallot: Hashable, Comparable, Sendable {
     }
 }
 
-/// The ballot under which a put is written. Pure value.
+/// The ballot under which a put is written.
 package struct WriteProposal: Hashable, Sendable {
     /// The cluster in which the ballot was issued.
     package let cluster: ClusterID

@@ -8,7 +8,7 @@ import NIOCore
 ///
 /// It keeps one page of each source in memory, and produces each key once, as a whole record.
 package struct CutAdditions: Sendable {
-    /// What the caller has to do next.
+    /// The caller's next action.
     package enum Step: Sendable {
         /// Ask the view of this node, and pass the result to `take`.
         case ask(NodeID, ViewQuestion)
@@ -37,18 +37,18 @@ package struct CutAdditions: Sendable {
         fileprivate var entry: NamedRecord
         /// Whether it is the tail of a journal, which must be applied to the record in a view.
         fileprivate var isTail: Bool
-        /// The nodes whose views have not been asked for that base record yet.
+        /// The nodes that have not been asked yet for the record to which the tail applies.
         fileprivate var sources: ArraySlice<NodeID>
 
         init(_ entry: NamedRecord, sources: [NodeID]) {
             self.entry = entry
-            // Treat an undecodable record as a tail. It matches no base record, and so is reported as lost.
+            // Treat an undecodable record as a tail. It continues no stored journal, and so is reported as lost.
             self.isTail = (try? Siblings(encoded: entry.record))?.hasTail ?? true
             self.sources = sources[...]
         }
     }
 
-    /// What the last `ask` was for.
+    /// The purpose of the last `ask` step.
     private enum Pending {
         case page(stream: Int)
         case base(prepared: Int)

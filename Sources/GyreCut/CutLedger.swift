@@ -2,13 +2,13 @@ package import GyreBase
 package import GyreMerkle
 package import GyreMessages
 
-/// What a backup knows about its cut: which views can be read, what must be added to the owners' records, and whether
-/// the result is consistent (docs/internals/backups.md).
+/// Tracks a backup's *cut*, which consists of one snapshot (*view*) per node (docs/internals/backups.md). It records
+/// which views can be read, what must be added to the owners' records, and whether the result is consistent.
 package struct CutLedger: Sendable {
     package let report: CutReport
     /// The division of the token space into partitions.
     package let shape: MerkleShape
-    /// The views that have not failed.
+    /// The view number of each node whose view has not failed.
     private var views: [NodeID: UInt64] = [:]
     private var absentNodes: Set<NodeID>
     /// The nodes whose views have records that cannot be read.
@@ -46,8 +46,8 @@ package struct CutLedger: Sendable {
     /// Records that a view has an unreadable record. Its other records are still used.
     package mutating func noteDamage(at node: NodeID) { self.damagedNodes.insert(node) }
 
-    /// Processes the surveys of all views, and resolves the open transactions. A view without a complete survey counts
-    /// as failed.
+    /// Processes the `ViewSurvey` of each view, and resolves the open transactions. A view whose survey is incomplete
+    /// counts as failed.
     package mutating func resolve(_ surveys: [ViewSurvey]) {
         let complete = surveys.filter { $0.question == nil }.sorted { $0.node < $1.node }
         let surveyed = Set(complete.map(\.node))
@@ -94,7 +94,7 @@ package struct CutLedger: Sendable {
         for record in records {
             let partition = self.shape.partition(of: record.name.token)
             let recordHolders = holders[record.name] ?? []
-            // The other owners may have merged the record already, and are asked if the holders fail.
+            // Ask the nodes that prepared the record first. The other owners may have merged it already.
             let sources = recordHolders + self.report.owners[partition].filter { !recordHolders.contains($0) }
             self.prepared[partition, default: []].append(CutAdditions.Prepared(record, sources: sources))
         }
@@ -114,7 +114,7 @@ package struct CutLedger: Sendable {
         if additions.hasLostRecords { self.hasLostAdditions = true }
     }
 
-    /// Why the backup may not be consistent; nil if it is. `name` returns the name of a node.
+    /// A warning that the backup may be inconsistent, or nil if it is consistent. `name` returns the name of a node.
     package func caveat(naming name: (NodeID) -> String) -> String? {
         let lacking = self.absentNodes.union(self.damagedNodes)
         let nodes = lacking.sorted().map(name).joined(separator: ", ")

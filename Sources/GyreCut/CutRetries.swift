@@ -1,9 +1,9 @@
 package import GyreBase
 package import GyreMessages
 
-/// Decides whether and how an attempt at a cut is repeated (docs/internals/backups.md).
+/// Decides whether and how a backup retries taking a consistent cut (docs/internals/backups.md).
 package struct CutRetries: Sendable {
-    /// What to do after an attempt.
+    /// The decision after an attempt.
     package enum Verdict: Equatable, Sendable {
         /// Use the cut.
         case accept
@@ -13,7 +13,7 @@ package struct CutRetries: Sendable {
         case giveUp(String)
     }
 
-    /// The limit for holding replies is raised after this many late attempts.
+    /// After this many attempts in which nodes responded too late, nodes may delay their write replies for longer.
     private static let quickAttempts = 3
     private static let lateAttemptsMax = 10
     /// How many other coordinators to try. Attempts that reach no majority and attempts that miss W nodes each have
@@ -22,9 +22,9 @@ package struct CutRetries: Sendable {
     private static let busyWaitMax = TimeSpan.seconds(90)
     private static let ringWaitMax = TimeSpan.seconds(600)
 
-    /// The attempts in which nodes were asked to hold their replies.
+    /// The number of attempts in which nodes were asked to delay their replies to writes.
     package private(set) var attempts = 0
-    /// The longest hold of any node in any attempt.
+    /// The longest time for which any node delayed its replies in any attempt.
     package private(set) var pauseMicroseconds: UInt64 = 0
     private var limitMilliseconds = CutReport.limitMilliseconds.lowerBound
     private var lateAttempts = 0

@@ -1,13 +1,13 @@
 import GyreBase
 import GyreMessages
 
-/// What the views of a cut contain about one transaction.
+/// The records of one transaction that were found in the nodes' backup snapshots (*views*).
 struct PreparedTransaction {
     /// How a backup treats the transaction.
     enum Resolution: Equatable {
         case commit
         case abort
-        /// Too few deciders have a view. The cluster may have committed the transaction.
+        /// Too few of the nodes that decide the transaction have a view. The cluster may have committed it.
         case unknown
     }
 
@@ -25,7 +25,7 @@ struct PreparedTransaction {
         case .decision(let parties, _, let accepted, let outcome):
             self.deciders = parties.deciders
             if let accepted, accepted.ballot >= self.highest?.ballot ?? .zero { self.highest = accepted }
-            // A late recovery of a forgotten commit reports `abort`, which must not override the commit.
+            // A late recovery reports `abort` if the commit's records are already removed. The commit must win.
             if let outcome, self.learned != .commit { self.learned = outcome }
         }
     }

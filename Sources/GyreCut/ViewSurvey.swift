@@ -2,12 +2,12 @@ package import GyreBase
 package import GyreMessages
 import NIOCore
 
-/// Reads from one view what a backup must know before it copies any partition: the records of transactions, and the
-/// partitions that have objects or hints.
+/// Reads from one node's snapshot (*view*) what a backup must know before it copies any partition: the records of
+/// transactions, and the partitions that have objects or hints.
 package struct ViewSurvey: Sendable {
     /// The node that has the view.
     package let node: NodeID
-    /// What to ask next; nil when the survey is complete.
+    /// The next request to send to the view, or nil when the survey is complete.
     package private(set) var question: ViewQuestion? = .transactions(after: nil)
     private(set) var transactions: [(id: TransactionID, record: TransactionRecord)] = []
     private(set) var storedPartitions: [UInt32] = []

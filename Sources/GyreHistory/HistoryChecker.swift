@@ -7,7 +7,7 @@ import GyreBase
 package struct HistoryChecker: Sendable {
     package static let defaultStepsMax = 2_000_000
 
-    /// After this many steps without progress, the checker first looks for a violation near the blocked operation.
+    /// After this many steps without progress, the checker looks for a violation near the first unexplained operation.
     private static let firstStalledStepsMax = 20_000
 
     private let initialValues: [String: HistoryValue]

@@ -19,7 +19,8 @@ package struct HistoryFinding: Sendable {
     /// The blocked operation and the operations closest to it, sorted by start time.
     package let excerpt: [HistoryOperation]
 
-    /// If `anchor` is given, the operations that ended before it began are not needed to show the violation.
+    /// If `anchor` is given, the excerpt omits completed operations that ended before `anchor` began, unless they wrote
+    /// a value that `blocked` returned.
     init(_ kind: Kind, in group: KeyGroup, blocked: HistoryOperation, anchor: HistoryOperation? = nil) {
         self.kind = kind
         self.keys = group.keys

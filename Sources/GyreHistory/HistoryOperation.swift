@@ -9,16 +9,18 @@ package struct HistoryOperation: Equatable, Sendable {
         case failed
         /// The operation may take effect at any time after `began`, or never.
         ///
-        /// If it is fenced, it does not take effect after a completed operation that began after `ended` and wrote one
-        /// of the keys that this operation may write. `noOpFence` extends this to writes that changed nothing.
+        /// With `isFenced`, a later write *fences* the operation, which then can no longer take effect. That write must
+        /// be a completed operation that began after `ended`, and wrote a key that this operation may write.
+        /// `noOpFence` extends this to writes that changed nothing.
         case unknown(isFenced: Bool)
     }
 
-    /// A later write that changes nothing, such as a `DEL` that returns 0, can also fence an operation whose outcome is
-    /// unknown. This selects the nodes through which such a write counts: none, one or any.
+    /// A later write that changes nothing, such as a `DEL` that returns 0, can also keep an operation with an unknown
+    /// outcome from taking effect. This selects the nodes through which such a write counts: none, one or any.
     package enum NoOpFence: Hashable, Sendable {
         case noNode
-        /// A plain `SET` leaves no promise, so only the node that received it knows that it has failed.
+        /// A plain `SET` leaves no ballot promise on the owners, so only the node that received it knows that it
+        /// failed.
         case node(Int)
         case anyNode
     }
@@ -34,7 +36,7 @@ package struct HistoryOperation: Equatable, Sendable {
     package var outcome: Outcome
     /// Identifies the process that received the request, for `NoOpFence.node`.
     package var node: Int?
-    /// Applies only if the outcome is unknown and fenced.
+    /// Applies only if the outcome is `unknown(isFenced: true)`.
     package var noOpFence = NoOpFence.anyNode
 
     package init(client: String, commands: [HistoryCommand], began: Instant, ended: Instant, outcome: Outcome) {
@@ -79,7 +81,8 @@ package struct HistoryOperation: Equatable, Sendable {
         return write.fencedKeys(under: self.noOpFence).contains(where: self.writtenKeys.contains)
     }
 
-    /// The keys on which this completed operation fences the earlier operations that have the given `noOpFence`.
+    /// The keys on which this completed operation keeps earlier unknown operations from taking effect, if their
+    /// `noOpFence` is `rule`.
     func fencedKeys(under rule: NoOpFence) -> [String] {
         let includesNoOps = rule == .anyNode || rule == self.node.map(NoOpFence.node)
         return zip(self.commands, self.results ?? []).compactMap { command, result in

@@ -1,8 +1,8 @@
 import GyreBase
 
-/// Keys that are connected by operations on several keys, and all operations on them.
+/// Keys that are linked by multi-key operations, and all operations on these keys.
 ///
-/// Linearizability is a local property, so a history is correct exactly if each of its groups is.
+/// Linearizability is a local property, so a history is correct if and only if each of its groups is correct.
 struct KeyGroup {
     /// In ascending order.
     let keys: [String]

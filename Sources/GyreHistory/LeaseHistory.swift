@@ -1,7 +1,7 @@
 package import GyreBase
 
-/// Records requests on leases, and adds the end of each TTL as an operation. The checker then rejects a history in which
-/// a key expires early, outlives its TTL, or returns after a client has seen that it expired.
+/// Records requests on keys with a TTL (*leases*), and adds each expiry as an operation. `HistoryChecker` then rejects
+/// a history in which a key expires early, outlives its TTL, or returns after a client has seen that it expired.
 package struct LeaseHistory: Sendable {
     private struct Entry {
         let request: LeaseRequest
@@ -47,7 +47,7 @@ package struct LeaseHistory: Sendable {
         return self.entries.count - 1
     }
 
-    /// Records the outcome of a request. The result of a completed one is the reply to `LeaseRequest.words`.
+    /// Records the outcome of a request. For a completed request, pass the server's reply to `LeaseRequest.words`.
     package mutating func end(_ index: Int, _ outcome: HistoryOperation.Outcome, at now: Instant) {
         var outcome = outcome
         if case .completed(let replies) = outcome {
@@ -64,7 +64,7 @@ package struct LeaseHistory: Sendable {
         }
     }
 
-    /// The history for the checker.
+    /// The history to pass to `HistoryChecker`.
     package var operations: [HistoryOperation] {
         let byKey = Dictionary(grouping: self.entries, by: \.request.key)
         let decided = self.entries.filter { !self.isAtMomentOfExpiry($0, among: byKey[$0.request.key] ?? []) }
@@ -80,8 +80,8 @@ package struct LeaseHistory: Sendable {
             outcome: entry.operation.results == nil ? .unknown(isFenced: false) : .completed([.ok]))
     }
 
-    /// Whether a request may have found the key expired while a node with a slower clock still used it. The guarantee
-    /// excludes the exact moment of expiry, so such a reply proves nothing.
+    /// Whether a request may have found the key expired while a node with a slower clock still used it. Linearizability
+    /// is not guaranteed at the exact moment of expiry, so such a reply proves nothing.
     private func isAtMomentOfExpiry(_ entry: Entry, among others: [Entry]) -> Bool {
         guard entry.foundNothing else { return false }
         func overlaps(_ other: Entry, shiftedBy span: TimeSpan) -> Bool {

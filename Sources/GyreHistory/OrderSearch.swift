@@ -20,14 +20,14 @@ struct OrderSearch {
     private struct Position: Hashable {
         /// All completed operations below this index are in the prefix, and this one is not.
         var frontier = 0
-        /// The completed operations above the frontier that are in the prefix, in ascending order.
+        /// The completed operations above `frontier` that are in the prefix, in ascending order.
         var ahead: [Int] = []
         var values: [HistoryValue?]
     }
 
     private struct Prefix {
         var position: Position
-        /// The unknown operations that are in the prefix or fenced by it.
+        /// The operations with an unknown outcome that are in the prefix, or can no longer take effect after it.
         var spent = BitSet()
         var score = 0
     }
@@ -43,16 +43,17 @@ struct OrderSearch {
         }
     }
 
-    /// A completed operation adds 1 to the score, and an unknown one subtracts this. It affects only the speed.
+    /// A completed operation adds 1 to a prefix's score, and an unknown operation subtracts this. The value affects
+    /// only the speed of the search.
     private static let unknownPenalty = 4
 
     private let plan: SearchPlan
     private var prefixes: [Prefix] = []
     private var queue = Heap<Extension>()
-    /// For each position, the minimal sets of spent operations with which it was reached.
+    /// For each position, the minimal `Prefix.spent` sets with which it was reached.
     private var visited: [Position: [BitSet]] = [:]
     private var furthestFrontier = 0
-    /// The value of `stepCount` when the furthest frontier last advanced.
+    /// The value of `stepCount` when `furthestFrontier` last advanced.
     private var stepCountAtAdvance = 0
     /// A step tries one operation or compares two prefixes.
     private(set) var stepCount = 0
@@ -90,7 +91,7 @@ struct OrderSearch {
             guard let successor = self.appending(completed: index, to: prefix) else { continue }
             if self.plan.completed[index].writtenKeys.isEmpty, successor.spent == prefix.spent {
                 // A read that is valid now can be moved here in any valid order, so no alternative needs to be tried.
-                // The same holds for a write that changes nothing and fences no further operation.
+                // The same holds for a write that changes nothing and rules out no further unknown operation.
                 self.visit(successor)
                 return
             }
@@ -133,8 +134,8 @@ struct OrderSearch {
         }
     }
 
-    /// Queues a prefix, unless its position was reached before with a subset of its spent operations. Whatever can
-    /// follow this prefix can also follow that one.
+    /// Queues `prefix`, unless an earlier prefix reached the same position with a subset of its `spent` operations.
+    /// Whatever can follow `prefix` can also follow that earlier prefix.
     private mutating func visit(_ prefix: Prefix) {
         let known = self.visited[prefix.position] ?? []
         self.stepCount += known.count
@@ -148,7 +149,7 @@ struct OrderSearch {
         self.prefixes.append(prefix)
     }
 
-    /// Returns nil if a `require` does not hold.
+    /// Applies `steps` to `values` and returns their results, or nil if a `require` does not hold.
     private static func apply(_ steps: [SearchPlan.Step], to values: inout [HistoryValue?]) -> [HistoryResult]? {
         var results: [HistoryResult] = []
         for step in steps {

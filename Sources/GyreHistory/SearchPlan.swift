@@ -1,7 +1,7 @@
 import BitCollections
 import GyreBase
 
-/// The operations of a group of keys, indexed for the search.
+/// The operations of a group of keys, indexed for `OrderSearch`.
 struct SearchPlan {
     /// A command whose key is an index into the values of the group.
     struct Step: Hashable {
@@ -20,11 +20,11 @@ struct SearchPlan {
         var fences = BitSet()
     }
 
-    /// Unknown operations with equal commands and the same `noOpFence`. Of those that are available, the search needs to
-    /// try only the first.
+    /// Operations with an unknown outcome that have equal commands and the same `noOpFence`. The search needs to try
+    /// only the first member that can still take effect.
     struct UnknownClass {
         let steps: [Step]
-        /// Ordered so that a member is fenced no later than the members after it.
+        /// Ordered so that a later write rules out a member no later than the members after it.
         var members: [(number: Int, began: Instant)] = []
     }
 
@@ -72,7 +72,7 @@ struct SearchPlan {
         self.findFences(of: fenced, startOrder: startOrder)
     }
 
-    /// The candidates of an operation are those that are in progress at the moment at which it ends.
+    /// Sets the `candidates` of each completed operation: the operations that are in progress when it ends.
     private mutating func findCandidates(startOrder: [Int]) {
         var waiting = startOrder[...]
         var inProgress: [Int] = []
@@ -88,7 +88,8 @@ struct SearchPlan {
         }
     }
 
-    /// `fenced` is in the order in which the operations ended, and an index into it is the operation's number.
+    /// Sets the `fences` of each completed operation. `fenced` is sorted by end time, and an index into it is the
+    /// operation's number.
     private mutating func findFences(of fenced: [HistoryOperation], startOrder: [Int]) {
         var ended: [HistoryOperation.NoOpFence: [String: BitSet]] = [:]
         var number = 0

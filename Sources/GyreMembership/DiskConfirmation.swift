@@ -1,12 +1,14 @@
 package import GyreBase
 
-/// What other members remember about the disk of a starting node that has not published its lease number yet.
+/// Checks at startup that the disk was not restored from a copy, by collecting the lease numbers
+/// (`MemberRecord.leased`) that other members remember for this node. The node does not publish its number during the
+/// check.
 package struct DiskConfirmation: Sendable {
     /// The lease number that the disk had at startup.
     let floor: UInt64
-    /// The members that remember this number or a lower one.
+    /// The members that remember a lease number no higher than `floor`.
     package private(set) var confirmers: Set<NodeID> = []
-    /// Whether a member remembers no number, or a higher one.
+    /// Whether any member remembers no lease number, or a number higher than `floor`.
     package private(set) var isDenied = false
 
     init(floor: UInt64) { self.floor = floor }
@@ -29,7 +31,7 @@ extension Membership {
         self.me.note(leased: nil)
     }
 
-    /// Ends the confirmation, and tells the other members the lease number.
+    /// Ends the `DiskConfirmation`, and tells the other members this node's lease number.
     package mutating func publishLease(into effects: inout [MembershipEffect]) {
         guard let confirmation = self.confirmation.take() else { return }
         self.me.note(leased: confirmation.floor)

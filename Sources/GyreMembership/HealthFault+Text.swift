@@ -1,6 +1,6 @@
 /// The words that `gyre status`, the log and `/readyz` use for a degraded node.
 extension HealthFault {
-    /// What is wrong, as a clause about the node.
+    /// A description of the fault, as a clause about the node.
     package var symptom: String {
         switch self {
         case .stalledDisk: "its disk has stalled and does not complete requests"
@@ -12,7 +12,7 @@ extension HealthFault {
         }
     }
 
-    /// What the operator should do, as a sentence without its period.
+    /// Advice for the operator, as a sentence without the final period.
     package var advice: String {
         switch self {
         case .stalledDisk: "Check the disk and the kernel log, and stop the node if the disk does not recover"

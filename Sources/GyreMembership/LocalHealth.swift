@@ -3,8 +3,8 @@ internal import GyreBase
 /// A score that rises when the local node appears to be slow (Lifeguard §IV-A, "local health multiplier"). Probe
 /// intervals and timeouts are multiplied by the score plus one.
 ///
-/// The score rises when a failed probe had no helpers, a helper sends no nack, this node is suspected, or a tick is
-/// late. It falls when probes are answered.
+/// The score rises when a probe fails and no peer could probe indirectly, a peer that was asked to probe sends no nack,
+/// this node is suspected, or a tick is late. It falls when probes are answered.
 struct LocalHealth: Hashable, Sendable {
     /// The highest score. Zero disables the multiplier.
     let scoreMax: Int
@@ -24,11 +24,11 @@ struct LocalHealth: Hashable, Sendable {
 
 /// Computes how long a suspect has to refute a suspicion (Lifeguard §IV-B).
 enum SuspicionTime {
-    /// log(C + 1) / log(K + 1) in thousandths, by K and then by C.
+    /// log(C + 1) / log(K + 1) in thousandths, indexed by K (confirmations wanted) and then by C (received).
     private static let shares: [[Int64]] = [[1_000], [0, 1_000], [0, 631, 1_000], [0, 500, 792, 1_000]]
 
-    /// The timeout once all confirmations have arrived: `base` × max(1, log₁₀ n). The logarithm is estimated from the
-    /// bit length of n.
+    /// The timeout once all confirmations have arrived: `base` × max(1, log₁₀ n) for n members. The logarithm is
+    /// estimated from the bit length of n.
     static func least(_ base: TimeSpan, members: Int) -> TimeSpan {
         let bits = Int64(Int.bitWidth - max(1, members).leadingZeroBitCount)
         // Below ten members, log₁₀ is less than one. From ten on, each bit adds 0.301.

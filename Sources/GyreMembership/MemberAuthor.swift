@@ -4,7 +4,8 @@ extension MemberRecord {
     /// The name of the label in which a node publishes an author ID that differs from its node ID.
     private static let authorLabel = "author"
 
-    /// The author ID that the node last published. It may be outdated, so it only guides the choice of a coordinator.
+    /// The ID under which the node issues dots, as last published. It may be outdated, so it only guides the choice of
+    /// a coordinator.
     package var author: NodeID {
         self.labels.first { $0.name == Self.authorLabel }.flatMap { NodeID(hexadecimal: $0.value) } ?? self.node
     }

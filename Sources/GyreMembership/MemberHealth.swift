@@ -3,15 +3,15 @@
 package enum HealthFault: String, CaseIterable, Sendable {
     /// A disk request has been pending for several seconds.
     case stalledDisk = "stalled-disk"
-    /// Most peers find its writes slow, but not its reads.
+    /// Most peers find the node's writes slow, but not its reads.
     case slowDisk = "slow-disk"
-    /// Most peers find its reads slow, although its process is responsive.
+    /// Most peers find the node's reads slow, although its process is responsive.
     case slowNetwork = "slow-network"
-    /// Most peers find it slow, and its process does not run for long periods.
+    /// Most peers find the node slow, and its process is paused for long periods.
     case pauses
-    /// It can reach too few nodes for a read quorum.
+    /// The node can reach too few peers for a read quorum.
     case isolated
-    /// Its disk or its speed returned to normal only a few seconds ago.
+    /// The node's disk or speed returned to normal only a few seconds ago.
     case recovering
 }
 

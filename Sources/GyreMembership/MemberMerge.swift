@@ -1,5 +1,6 @@
-/// Merges two records of the same node. The merge takes the least upper bound of the descriptions and of the opinions,
-/// so it is commutative, associative and idempotent.
+/// Merges two records of the same node. The *description* (the fields that the node writes itself) and the *opinion*
+/// (`incarnation` and `liveness`) each take their least upper bound, so the merge is commutative, associative and
+/// idempotent.
 extension MemberRecord {
     /// Merges `self` and `other`, which must describe the same node.
     package func merged(with other: MemberRecord) -> MemberRecord {

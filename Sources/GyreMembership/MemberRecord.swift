@@ -32,7 +32,7 @@ package enum Liveness: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// A name and a value that an operator attaches to a node. Pure value.
+/// A name and a value that an operator attaches to a node.
 package struct MemberLabel: Hashable, Comparable, Sendable {
     /// Unique within one record.
     package let name: String

@@ -43,7 +43,7 @@ package struct Membership: Sendable {
     var seeds: [Seed]
     /// The first seed as it was given, which may be this node.
     let firstSeed: PeerAddress?
-    /// Whether the seed rule still applies: the node knows of no founded cluster.
+    /// Whether `options.seedRule` still applies, which it does until the node learns of a founded cluster.
     var needsSeeds: Bool
     var strangers: [Stranger] = []
     var probes: [Probe] = []
@@ -63,7 +63,7 @@ package struct Membership: Sendable {
     var healthEasesAt = Instant.start
     /// The highest lease number on the local disk. `me` contains the number that was last published.
     var leaseCeiling: UInt64 = 0
-    /// What other members remember about the disk; nil unless the lease number is withheld.
+    /// The startup check that the disk was not restored from a copy, or nil if the check is not running.
     package internal(set) var confirmation: DiskConfirmation?
     /// Whether a peer has sent its state since this node started.
     package internal(set) var hasMet = false
@@ -303,8 +303,8 @@ package struct Membership: Sendable {
         }
     }
 
-    /// Whether the node may leave the `joining` state. It must not form a cluster alone if it replaces another node,
-    /// was told to join, or was refused by a seed, because a cluster then already exists.
+    /// Whether the node may leave the `joining` state. It must not form a cluster alone if it replaces another node, is
+    /// configured to join, or was refused by a seed, because a cluster then already exists.
     private var mayBecomeNormal: Bool {
         let isFree = self.me.replaces == nil && self.options.formsCluster && !self.seeds.contains { $0.refuses }
         return (isFree || !self.peers.isEmpty) && !self.isWaitingForSeeds

@@ -1,4 +1,4 @@
-/// Why a record, a message or a configuration is refused; the payload holds the value and its limit.
+/// An invalid member record, message or configuration. The payload has the rejected value and its limit.
 package enum MembershipError: Error, Hashable, Sendable {
     /// A NodeID of zero, which no node has.
     case zeroNode

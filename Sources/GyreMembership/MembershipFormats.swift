@@ -47,7 +47,8 @@ extension Membership {
         self.allMembersRead(format) && (!format.staysOnDisks || self.allMembers { $0.diskFormat >= format })
     }
 
-    /// Whether this node may be the first to adopt `format`: all members read it, are up, and do not hold their format.
+    /// Whether this node may be the first to adopt `format`: all members read it and are up, and none has `holdsFormat`
+    /// set.
     ///
     /// A member that is down may be in the middle of a rollback.
     package func mayLeadAdoption(of format: FormatVersion) -> Bool {
@@ -61,7 +62,7 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// Tells the other members whether this node holds its format.
+    /// Sets `holdsFormat` in this node's record, and gossips the change.
     package mutating func holdFormat(_ holds: Bool, into effects: inout [MembershipEffect]) {
         guard self.me.holdsFormat != holds else { return }
         self.me.holdsFormat = holds
@@ -69,8 +70,8 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// Adopts the newest format that another member has adopted. A hold does not prevent this, because that member may
-    /// already send data in the format.
+    /// Adopts the newest format that another member has adopted. `holdsFormat` does not prevent this, because that
+    /// member may already send data in the format.
     mutating func followDisks(into effects: inout [MembershipEffect]) {
         var format = self.me.diskFormat
         for peer in self.peers where peer.record.state != .removed { format = max(format, peer.record.diskFormat) }

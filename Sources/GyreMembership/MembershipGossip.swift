@@ -47,8 +47,8 @@ extension Membership {
         self.noteChange(index, from: nil, at: now, into: &effects)
     }
 
-    /// Handles a received record about this node. A ban is accepted. Any other difference is either an opinion to
-    /// refute or a record from an earlier incarnation to supersede (SWIM §4.2).
+    /// Handles a received record about this node. A removal is accepted. Otherwise the node refutes a claim that it is
+    /// suspect or dead, and supersedes a record from an earlier incarnation (SWIM §4.2).
     private mutating func absorbAboutMe(
         _ record: MemberRecord, from teller: NodeID, at now: Instant, into effects: inout [MembershipEffect]
     ) {
@@ -193,8 +193,8 @@ extension Membership {
         }
     }
 
-    /// The records to piggyback on a message to `node`. An opinion that `node` should refute comes first (Lifeguard
-    /// §IV-C, "buddy system"). This node's own update follows, and then the updates that were sent least often.
+    /// The records to piggyback on a message to `node`. If `node` is suspect or dead, its record comes first so that it
+    /// can refute this (Lifeguard §IV-C, "buddy system"). This node's update follows, then the least-sent updates.
     mutating func takeNews(for node: NodeID) -> [MemberRecord] {
         var news: [MemberRecord] = []
         let target = self.index(of: node)

@@ -68,7 +68,7 @@ extension Membership {
         if self.me.state == .joining, !self.isWaitingForSeeds { self.becomeNormal() }
     }
 
-    /// Whether there is a link to the member that last answered at a seed.
+    /// Whether this node is connected to the member that last answered at the seed's address.
     func isConnected(_ seed: Seed) -> Bool { seed.node.flatMap(self.index(of:)).flatMap { self.peers[$0].link } != nil }
 
     /// Whether a seed needs no separate dial, because it is connected or a member has the same address.

@@ -10,10 +10,10 @@ package enum MembershipMessage: Hashable, Sendable {
     case pingRequest(sequence: UInt64, target: NodeID, gossip: [MemberRecord])
     /// All of the sender's member records, with a request for all of the receiver's.
     case stateRequest([MemberRecord])
-    /// All of the sender's member records. A farewell or a notice of a ban contains only the affected record.
+    /// All of the sender's member records. A shutdown or removal notice contains only the affected record.
     case state([MemberRecord])
-    /// Reports that the target of a `pingRequest` did not answer the helper either. This shows the requester that its
-    /// own network works (Lifeguard §IV-A).
+    /// Reports that the target of a `pingRequest` did not answer the indirect ping either. This shows the requester
+    /// that its own network works (Lifeguard §IV-A).
     case nack(sequence: UInt64)
     /// Reports of failed probes. Each distinct accuser shortens the suspicion timeout (Lifeguard §IV-B).
     case accusations([Accusation])
@@ -41,7 +41,7 @@ package struct Accusation: Hashable, Sendable {
     }
 }
 
-/// What the shell must do after an input, in order.
+/// An action that the shell must perform after an input. Effects are performed in order.
 package enum MembershipEffect: Hashable, Sendable {
     /// Send the message over any connection to the node. Drop it if there is none, since the protocol tolerates loss.
     case send(to: NodeID, MembershipMessage)

@@ -169,7 +169,7 @@ extension Membership {
         }
     }
 
-    /// Notes that a helper answered, though it could not reach the target.
+    /// Records a nack: a peer that was asked to probe indirectly has answered, but could not reach the target.
     mutating func noteNack(_ sequence: UInt64) {
         for index in self.probes.indices where self.probes[index].sequence == sequence {
             self.probes[index].nacks += 1

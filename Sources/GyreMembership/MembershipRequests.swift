@@ -11,7 +11,7 @@ extension MemberRecord {
     /// Whether the node waits for an operator before it takes a share of the ring.
     package var isHeld: Bool { self.labels.contains { $0.name == MemberRecord.holdLabel } }
 
-    /// The place in the ring that an operator assigned to this node, or nil if it uses its own.
+    /// The node whose ring position an operator assigned to this node, or nil if this node uses its own position.
     package var placeTaken: NodeID? {
         self.labels.first { $0.name == MemberRecord.placeLabel }.flatMap { NodeID(hexadecimal: $0.value) }
     }

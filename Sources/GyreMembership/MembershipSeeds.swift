@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// Which seeds must be among the founders of a cluster, so that nodes with the same seed list cannot found two
+/// The seeds that must be among a cluster's founders, so that nodes with the same seed list cannot found two clusters
 /// (docs/internals/ring.md).
 package enum SeedRule: Hashable, Sendable {
     /// More than half of the seeds, counting this node as one, and at least `foundersMin` nodes in all.
@@ -28,7 +28,7 @@ extension Membership {
         }
     }
 
-    /// The seeds that count for the rule and are not among `nodes`, sorted.
+    /// The seeds that count for `options.seedRule` and are not among `nodes`, sorted.
     package func missingSeeds(among nodes: [NodeID]) -> [PeerAddress] {
         self.seeds.filter { seed in
             if self.options.seedRule == .first, seed.address != self.firstSeed { return false }
@@ -65,7 +65,7 @@ extension Membership {
         self.seeds.sort { $0.address < $1.address }
     }
 
-    /// Discards all other members. The node joins a cluster to which they may not belong.
+    /// Discards all other members, because this node is joining a cluster to which they may not belong.
     package mutating func forgetPeers(at now: Instant, into effects: inout [MembershipEffect]) {
         self.peers = []
         self.nodes = []

@@ -42,8 +42,8 @@ extension Membership {
         }
     }
 
-    /// Refutes an opinion about this node by raising its incarnation (SWIM §4.2). Being suspected also raises the local
-    /// health score, because it suggests that this node is slow.
+    /// Refutes a claim about this node's liveness by raising its incarnation (SWIM §4.2). Being suspected also raises
+    /// the local health score, because it suggests that this node is slow.
     mutating func refute(_ claim: MemberRecord) {
         guard claim.opinionOutweighs(self.me) else { return }
         self.me.incarnation = Membership.raised(claim.incarnation)
@@ -92,7 +92,7 @@ extension Membership {
         SuspicionTime.least(self.options.suspicionTimeout, members: self.livingCount + 1)
     }
 
-    /// Sends suspect and dead peers the opinion about them, and declares peers dead whose suspicion has timed out.
+    /// Pings suspect and dead peers so that they can refute their state, and declares timed-out suspects dead.
     mutating func watchSuspects(at now: Instant, into effects: inout [MembershipEffect]) {
         let half = self.options.probeInterval / 2
         var pings = 0

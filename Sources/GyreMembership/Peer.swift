@@ -19,7 +19,7 @@ struct Peer: Sendable {
     var accusationsLeft = 0
     /// When the suspect is declared dead. `distantFuture` if the peer is not a suspect.
     var deadAt = Instant.distantFuture
-    /// When to ping a suspect or dead peer next. The ping carries the opinion, so that the peer can refute it.
+    /// When to ping a suspect or dead peer next. The ping carries the peer's record, so that it can refute its state.
     var pingAt = Instant.distantFuture
     /// When this process began to consider the peer dead, or nil if it is not dead.
     var deadSince: Instant?
@@ -31,7 +31,7 @@ struct Peer: Sendable {
 struct Backoff: Hashable, Sendable {
     /// Dials since the last success.
     private(set) var attempts = 0
-    /// When this run of dials began.
+    /// When the backoff was last reset.
     private(set) var since = Instant.start
     /// When the next dial is due.
     private(set) var next = Instant.start
@@ -77,13 +77,13 @@ struct Probe: Sendable {
     let sequence: UInt64
     /// The node being probed.
     let target: NodeID
-    /// When the present stage ends.
+    /// When the current stage, direct or indirect probing, times out.
     var deadline: Instant
-    /// Whether the second stage has begun, in which the ping is repeated and helpers probe indirectly.
+    /// Whether the second stage has begun, in which the ping is repeated and other peers probe indirectly.
     var othersAsked = false
     /// The number of peers that were asked to probe indirectly.
     var helpers = 0
-    /// The number of helpers that reported no ack from the target.
+    /// The number of indirectly probing peers that reported no ack from the target.
     var nacks = 0
 }
 

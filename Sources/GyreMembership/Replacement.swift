@@ -71,8 +71,8 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// Applies the ban of `retireReplaced`. A replacement can itself be banned, for example if it left before its
-    /// rebuild finished. It then cannot ban the node that it replaced, so every member does.
+    /// Applies the ban of `retireReplaced`. A replacement node can itself be banned, for example if it left before its
+    /// rebuild finished. It then cannot ban its predecessor, so every member bans the predecessor instead.
     mutating func banReplaced(at now: Instant, into effects: inout [MembershipEffect]) {
         if self.retiresReplaced, let earlier = self.me.replaces { self.ban(earlier, at: now, into: &effects) }
         for index in self.peers.indices where self.peers[index].record.state == .removed {

@@ -23,7 +23,7 @@ package enum RootAnswer: Hashable, Sendable {
     case notReady
 }
 
-/// The responder's side of an exchange. The forest answers requests for hashes, and the store lists the keys.
+/// The responder's side of an exchange. `MerkleForest` answers requests for hashes, and the store lists the keys.
 extension MerkleForest {
     /// Compares a peer's `root` of `partition` with the local one.
     package func answer(root: UInt64, of partition: Int) -> RootAnswer {
@@ -119,7 +119,7 @@ package enum ExchangeFailure: Error, Equatable, Sendable {
     case outOfPlace
     /// A response has the wrong number of hashes or leaf groups.
     case wrongCount(count: Int, wanted: Int)
-    /// The peer sent the leaves of another inner node than the requested one.
+    /// The peer sent the leaves of an inner node that was not requested.
     case wrongInner(Int, wanted: Int)
     /// The peer sent an invalid page.
     case peerPage(PageFault)
@@ -129,7 +129,7 @@ package enum ExchangeFailure: Error, Equatable, Sendable {
     case tooManyPages(pagesMax: Int)
 }
 
-/// How an exchange ended.
+/// The result of a completed exchange.
 package struct ExchangeSummary: Equatable, Sendable {
     /// True if the trees agreed and no key was listed.
     package var inSync = false

@@ -32,7 +32,7 @@ package struct ExchangeMachine: Sendable {
         case settle(pull: [ObjectName], push: [ObjectName], reconcile: [ObjectName])
         /// Ask the peer for a page of objects with their records, and pass it to `onCopy`.
         case copy(Listing)
-        /// Merge the records of that page, and then call `onMerged`.
+        /// Merge the records of the page that was passed to `onCopy`, and then call `onMerged`.
         case merge
         /// The exchange has compared everything.
         case done(ExchangeSummary)
@@ -85,12 +85,12 @@ package struct ExchangeMachine: Sendable {
         case both(ObjectName, isEqual: Bool)
     }
 
-    /// The partition being compared, from 0 to Q − 1.
+    /// The index of the partition being compared.
     package let partition: Int
     /// The maximum number of entries per page, on both sides.
     package let pageMax: Int
-    /// A run may span gaps of this many equal leaves. On a high-latency link, listing them is cheaper than another
-    /// request.
+    /// A run of differing leaves may span gaps of this many equal leaves. On a high-latency link, listing them is
+    /// cheaper than another request.
     package var gapMax = 0
 
     private let shape: MerkleShape
@@ -321,7 +321,7 @@ package struct ExchangeMachine: Sendable {
         return .settle(pull: pull, push: push, reconcile: reconcile)
     }
 
-    /// Removes and returns the next name up to which both sides have listed. Returns nil at the horizon.
+    /// Removes and returns the next name. Returns nil if no entries remain, or a side must list another page first.
     private mutating func nextHead() -> Head? {
         switch (self.local.entries.first, self.peer.entries.first) {
         case (nil, nil): return nil

@@ -43,7 +43,7 @@ package struct MerkleForest: Sendable {
     /// For each partition, the first leaf that is not scanned yet, or `unbuilt`. Only changes to lower leaves are
     /// applied.
     private var nextLeaves: [Int16]
-    /// Changes that are not applied to `trees` yet. Each one causes a cache miss, and batching lets the misses overlap.
+    /// Changes that are not applied to `trees` yet. Each causes a CPU cache miss, and batching lets the misses overlap.
     private var pending: [(partition: Int, leaf: Int, delta: UInt64)] = []
     private static let pendingMost = 32
 

@@ -2,7 +2,7 @@ package import GyreBase
 
 /// The errors of this module.
 package enum MerkleError: Error, Equatable, Sendable {
-    /// Q is not a power of two within its range.
+    /// The partition count is out of range or not a power of two.
     case invalidPartitionCount(Int, allowed: ClosedRange<Int>)
     /// A scan arrived for a partition that is not being built, or a leaf is rebuilt that was never built.
     case notBuilt(partition: Int)
@@ -22,16 +22,16 @@ package struct MerkleShape: Hashable, Sendable {
     package static let leavesPerPartition = 1_024
     /// The number of children of the root and of each inner node.
     package static let fanOut = 32
-    /// The valid values of Q, which are the same as for the ring.
+    /// The valid partition counts, which are the same as for the ring.
     package static let partitionCountRange = 8...65_536
 
     private static let leafBits = 10
 
-    /// Q, a power of two.
+    /// Q, the number of partitions. It is a power of two.
     package let partitionCount: Int
     private let partitionBits: Int
 
-    /// Refuses a Q that is not a power of two in `partitionCountRange`.
+    /// Throws unless `partitionCount` is a power of two in `partitionCountRange`.
     package init(partitionCount: Int) throws(MerkleError) {
         guard Self.partitionCountRange.contains(partitionCount), partitionCount.nonzeroBitCount == 1 else {
             throw .invalidPartitionCount(partitionCount, allowed: Self.partitionCountRange)

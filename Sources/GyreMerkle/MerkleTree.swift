@@ -29,7 +29,7 @@ package struct MerkleTree: Equatable, Sendable {
         for (leaf, sum) in leaves.enumerated() where sum != 0 { self.add(sum, to: leaf) }
     }
 
-    /// The sum of everything; 0 for an empty partition.
+    /// The sum of all leaves, which is 0 for an empty partition.
     package var root: UInt64 { self.words[0] }
 
     /// The 32 sums below the root.
@@ -54,7 +54,7 @@ package struct MerkleTree: Equatable, Sendable {
         return self.words[Self.leavesStart + leaf]
     }
 
-    /// Replaces one object's element in `leaf`. The element of an absent object is 0. O(1).
+    /// Replaces one object's hash (`MerkleSalt.element`) in `leaf`. The hash of an absent object is 0. O(1).
     package mutating func replace(_ leaf: Int, old: UInt64, new: UInt64) { self.add(new &- old, to: leaf) }
 
     /// Sets the sum of `leaf` to the result of a scan. O(1).
@@ -68,6 +68,6 @@ package struct MerkleTree: Equatable, Sendable {
         self.words[0] &+= delta
     }
 
-    /// What this tree costs in memory, in bytes; at most `bytesMax`.
+    /// The memory that this tree uses, in bytes. It is at most `bytesMax`.
     package var bytes: Int { Self.arrayHeadBytes + self.words.capacity * MemoryLayout<UInt64>.stride }
 }

@@ -14,7 +14,7 @@ struct Placement {
     /// The owners as indexes into the members: `ownersPerPartition` for each partition, in order of preference.
     private(set) var owners: [Int] = []
 
-    /// A partition that a node has accepted. A full node rejects its greatest claim first.
+    /// A partition that a node has accepted. A full node first rejects the claim that sorts last.
     private struct Claim: Comparable {
         let rank: Int
         let distance: UInt64
@@ -122,7 +122,7 @@ struct Placement {
         return !isShared || shared < self.zoneSharesMax
     }
 
-    /// Turns ranks into nodes, and completes partitions that found every node on their walk full.
+    /// Converts `assignedRanks` into `owners`, and completes the partitions whose candidate nodes were all full.
     private mutating func collect() {
         var loads = self.claims.map(\.count)
         var lists = self.assignedRanks.indices.map { partition in

@@ -16,7 +16,7 @@ package enum Slot: Hashable, Sendable {
     }
 }
 
-/// The nodes that a key's requests go to, in order of preference (Dynamo §4.3). Pure value.
+/// The nodes that a key's requests go to, in order of preference (Dynamo §4.3).
 package struct PreferenceList: Hashable, Sendable {
     /// The partition that the key is in.
     package let partition: PartitionID

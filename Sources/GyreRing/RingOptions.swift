@@ -14,7 +14,7 @@ package struct PartitionID: Hashable, Comparable, Sendable, CustomStringConverti
     package static func < (a: Self, b: Self) -> Bool { a.index < b.index }
 }
 
-/// What the placement needs to know about a node. Pure value.
+/// The properties of a node that determine which partitions it owns.
 package struct RingMember: Hashable, Sendable {
     /// The highest weight.
     package static let weightMax = 1_000
@@ -65,7 +65,7 @@ package struct RingOptions: Hashable, Sendable {
     package static func quorumSize(setting: Int?, replicas: Int) -> Int { min(setting ?? replicas / 2 + 1, replicas) }
 }
 
-/// Why a ring cannot be computed; the payload holds the value and its limit.
+/// An invalid ring configuration. The payload has the rejected value and its limit.
 package enum RingError: Error, Hashable, Sendable {
     /// The partition count is out of range or not a power of two.
     case invalidPartitionCount(Int, allowed: ClosedRange<Int>)

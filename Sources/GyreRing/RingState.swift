@@ -29,8 +29,8 @@ package struct RingMark: Hashable, Sendable {
 /// (docs/internals/ring.md).
 ///
 /// Version 0 means that the cluster is still forming. The owners are then derived from the member records, and `base`
-/// is empty. Each later version is decided only once, because its proposal needs a mark from every owner of the
-/// previous version. Safe to use from any thread.
+/// is empty. Each later version is decided only once, because every owner of the previous version must report a stage
+/// (`RingMark`) for its proposal. Safe to use from any thread.
 package struct RingState: Hashable, Sendable {
     /// The highest version. Normal increments never reach it, and a forged value stays far from overflow.
     package static let versionMax: UInt64 = 1 << 62
@@ -90,7 +90,7 @@ package struct RingState: Hashable, Sendable {
         self.next == other.next && self.nextReplicas == other.nextReplicas && self.nextClusterID == other.nextClusterID
     }
 
-    /// The committed ID, or else the proposed one.
+    /// The committed cluster ID, or else the proposed cluster ID.
     package var anyClusterID: ClusterID? { self.clusterID ?? self.nextClusterID }
 
     /// The options for the rings of `base` and `next`. N is `setting` unless the state records it.
@@ -208,7 +208,7 @@ package struct RingState: Hashable, Sendable {
             }
             if united[index].isBelow(member) { united[index] = member }
         }
-        // If two nodes claim one place, the node with the higher ID waits for the following change.
+        // If two nodes claim one ring position, the node with the higher ID waits for the following change.
         united = Self.sorted(united)
         var kept: [RingMember] = []
         for member in united where kept.last?.place != member.place { kept.append(member) }

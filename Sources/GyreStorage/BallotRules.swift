@@ -2,7 +2,7 @@ package import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// How the ballot of a received record is compared with the stored one (docs/internals/strict-keys.md).
+/// The parameters for checking a received record's ballot before a merge (docs/internals/strict-keys.md).
 package struct BallotCheck: Hashable, Sendable {
     /// The cluster whose ballots are compared.
     package let cluster: ClusterID
@@ -61,8 +61,8 @@ extension RecordRules {
         return check.isBelowPromise && (check.isProposal || offered > storedBallot) ? .promised : nil
     }
 
-    /// Whether the coordinator may write under this ballot. A plain `SET` has read nothing and can be dropped, so it
-    /// must not supersede a version that would outlive it.
+    /// Whether the coordinator may write under this ballot. A plain `SET` has read nothing, and a higher ballot can
+    /// drop it. It must therefore not supersede a version that the higher ballot would have kept.
     static func admits(_ proposal: WriteProposal, over siblings: Siblings) -> Bool {
         proposal.ballot > siblings.ballots[proposal.cluster]
             && (!proposal.isPlainSet || siblings.dependsOnly(on: proposal.cluster))

@@ -29,7 +29,7 @@ package struct LogExtent: Hashable, Sendable {
     /// The extent of a log that has never been enabled.
     package init() {}
 
-    /// Reads `body`.
+    /// Decodes the encoding that `body` returns.
     package init(decoding body: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(body)
         (self.epoch, self.start, self.end) = try (reader.readFixed(), reader.readFixed(), reader.readFixed())
@@ -69,7 +69,7 @@ package struct LogPage: Sendable {
     /// The position for the next read, or nil if an entry is missing or damaged.
     package private(set) var next: UInt64?
 
-    /// The answer to a write.
+    /// The reply to a write request, which has no entries.
     package init(_ extent: LogExtent) { (self.extent, self.next) = (extent, extent.end) }
 
     /// The reply to a read. `entry` returns the stored entry at a position.
@@ -140,8 +140,8 @@ package struct ChangeLog: Sendable {
         }
     }
 
-    /// Performs a write request. `trim` must remove stored entries that begin in the range, and return the end of the
-    /// last.
+    /// Performs a write request. `trim` must remove stored entries that begin in the given range, and return the end
+    /// position of the last removed entry.
     package mutating func write(_ request: LogRequest, trim: (Range<UInt64>) -> UInt64) -> LogPage {
         switch request {
         case .turn(let epoch): self.extent.epoch = epoch

@@ -9,14 +9,14 @@ package struct Ending: Hashable, Comparable, Sendable {
     /// Zero for a tombstone, otherwise the earliest expiry among the versions, in milliseconds.
     package let rawValue: UInt64
 
-    /// The ending of every record that tombstone collection must drop or join.
+    /// The sort key of every record that tombstone collection must drop, or whose siblings it must join.
     package static let deleted = Ending(rawValue: 0)
-    /// The lowest ending of an object with an expiry.
+    /// The lowest sort key of an object with an expiry.
     package static let firstExpiry = Ending(rawValue: 1)
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The ending of `record`, or nil if it is not indexed.
+    /// The sort key of `record`, or nil if it is not indexed.
     package init?(of record: ObjectRecord) {
         if record.versionCount == 0 || record.versionCount > 1 && Siblings.awaitJoin(record.body) {
             self = .deleted
@@ -72,7 +72,7 @@ package enum EndingRange: Sendable {
         if case .tombstones = self { true } else { false }
     }
 
-    /// How much of each record the answer has.
+    /// The part of each record that the reply includes.
     package var shape: ListShape { self.isOfTombstones ? .brief : .digests }
 
     /// Whether the query matches the object `name` with this `ending`.

@@ -13,8 +13,8 @@ package struct Footprint: Hashable, Sendable {
     package var kind: Collection.Kind?
     /// Whether it is a collection whose journal drops its oldest entries.
     package var isLargeCollection = false
-    /// Whether the record has siblings and at least one has an expiry. The endings index cannot tell when such a key
-    /// expires.
+    /// Whether the record has siblings and at least one has an expiry. The expiry index (`Ending`) cannot tell when
+    /// such a key expires.
     package var hasMixedEnds = false
     /// When the last version expires, in milliseconds, or `UInt64.max` for never.
     package var end = UInt64.max

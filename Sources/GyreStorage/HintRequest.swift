@@ -7,8 +7,8 @@ package import NIOCore
 /// is one hint per target and object, and later records are merged into it. A hint is durable before it is
 /// acknowledged.
 package enum HintRequest: Sendable {
-    /// Merges an encoded record into the hint for `target`. `at` is the start time of a new backlog. Replies: `merged`,
-    /// `refused`.
+    /// Merges an encoded record into the hint for `target`. If it is the first hint for `target`, `at` becomes
+    /// `HintBacklog.since`. Replies: `merged`, `refused`.
     case keep(target: NodeID, ObjectName, record: ByteBuffer, at: WallTime)
     /// Like `StorageRequest.update`, applied to the hint when a fallback node coordinates. Replies: `updated`,
     /// `refused`.

@@ -2,8 +2,8 @@ import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// The rules for journals. If the engine stores earlier entries separately, the stored record may be a tail, and so is
-/// the record to write. If that result has siblings, the engine must apply the rule again with the whole journal.
+/// The rules for journals. If the storage engine keeps earlier entries separately, the stored record and the resulting
+/// record may be tails. If such a result has siblings, the engine must repeat the call with the whole journal.
 extension RecordRules {
     /// Appends a put to the stored journal. Returns nil unless the journal is the only version and is unchanged since
     /// the writer read it.
@@ -33,7 +33,7 @@ extension RecordRules {
                 versions.append(version.with(metadata: version.metadata, value: same.value))
             } else if !mine.versions.contains(where: { $0.dot == version.dot }), !mine.adopts(version.dot, from: theirs)
             {
-                // The merge drops it, so its missing entries do not matter.
+                // The merge drops this version, so its missing entries do not matter.
                 versions.append(version)
             } else if let only, let longer = version.joined(behind: only) {
                 versions.append(longer)
@@ -73,7 +73,7 @@ extension ObjectRecord {
         return wanted > version.value.readableBytes ? end - wanted : nil
     }
 
-    /// The entries after a mark, or the page that it asks for.
+    /// This record with only the journal entries after `mark`, or only the page that `mark` requests.
     func tail(after mark: JournalMark) -> ByteBuffer {
         guard let journal = Siblings(journal: self.body), let version = journal.versions.first,
             var entries = version.last(version.bytes(after: mark))

@@ -3,10 +3,10 @@ package import GyreCausality
 package import NIOCore
 
 extension RecordRules {
-    /// From this number of entries, a key prefers coordinators whose author ID is already in its context.
+    /// A context with this many entries is *long*. Its key then prefers coordinators that already have an entry in it.
     private static let longContextEntries = 64
 
-    /// The context of an encoded record, if it is long.
+    /// The context of an encoded record, or nil if it has fewer than `longContextEntries` entries.
     package static func longContext(of record: ByteBuffer) -> VersionVector? {
         // Most records are too short to be decoded here. A malformed one is reported by the write itself.
         guard record.readableBytes > Self.longContextEntries * MemoryLayout<NodeID>.size,
@@ -15,7 +15,7 @@ extension RecordRules {
         return context.entries.count >= Self.longContextEntries ? context : nil
     }
 
-    /// Refuses a put that may be delegated, and would add an entry to a long context.
+    /// Refuses a put that would add an entry to a long context, if another coordinator may take it (`mayDelegate`).
     static func refusal(toExtend stored: StoredRecord, by update: Update) -> StorageRefusal? {
         guard case .present(let record) = stored, let context = self.longContext(of: record.body),
             case .put(let version, _, _, _, _, _, _, _, _, mayDelegate: true) = update,

@@ -66,7 +66,7 @@ package struct MemoryEngine: Sendable {
         var writes: UInt64 = 0
     }
 
-    /// What a published batch has replaced.
+    /// The state that a published batch replaced, which a simulated power failure can restore.
     private struct Undo: Sendable {
         let records: [(place: RecordPlace, value: ByteBuffer?)]
         let totals: StoreTotals
@@ -278,7 +278,7 @@ package struct MemoryEngine: Sendable {
             case .author: changes.author = body
             case .ring: changes.ring = body
             case .presence: changes.presence = body
-            // This engine has no endings index to build.
+            // This engine scans for tombstones and expired keys, so it has no index to build.
             case .endings: break
             case .bucketLeaves: changes.bucketLeaves = body
             case .strictness: changes.strictness = body

@@ -6,7 +6,7 @@ package import NIOCore
 package struct ObjectRange: Sendable {
     /// The token ranges, which must ascend and not overlap.
     package var runs: [ClosedRange<Token>]
-    /// Only objects that come later in storage order.
+    /// If set, only objects after this name in storage order are listed.
     package var after: ObjectName?
     /// The maximum number of entries.
     package var countMax = 256
@@ -101,7 +101,7 @@ package struct ObjectPage: Sendable {
     package var entries: [ListedObject] = []
     /// The first object of the next page, or nil if this is the last page.
     package var next: ObjectName?
-    /// The position of `next` in the endings index. For `EndingRange.passed`, it may also lie beyond the range.
+    /// The position of `next` in the expiry index (`Ending`). For `EndingRange.passed`, it may lie beyond the range.
     package var nextEnding: EndingPlace?
     /// Whether this is the last page.
     package var isComplete: Bool { self.next == nil }
@@ -169,7 +169,7 @@ package struct RecordChange: Hashable, Sendable {
         case write
         /// Only the ballot has changed.
         case ballotOnly
-        /// A higher ballot has dropped a version without bringing a new one.
+        /// A higher ballot has dropped a version without adding a new version.
         case rollback
     }
 

@@ -17,7 +17,7 @@ package struct ObjectRecord: Sendable {
 
     /// Canonical `Siblings` bytes; possibly a slice.
     package let body: ByteBuffer
-    /// The digest of `body` under its name.
+    /// The digest of `body`, seeded with the object's token.
     package let digest: RecordDigest
     /// The number of versions. Zero for a tombstone.
     package let versionCount: Int
@@ -32,7 +32,7 @@ package struct ObjectRecord: Sendable {
         self.hasExpiry = hasExpiry
     }
 
-    /// Whether it counts as a key, and not as a tombstone.
+    /// Whether the record counts as a key rather than as a tombstone.
     var isLive: Bool { self.versionCount > 0 && !(self.hasExpiry && Siblings.isEnded(self.body)) }
 
     /// Whether the record's only version has expired by `moment`. Always false for a record with siblings.
@@ -41,7 +41,7 @@ package struct ObjectRecord: Sendable {
     }
 }
 
-/// What a lookup found.
+/// The result of looking up a record.
 package enum StoredRecord: Sendable {
     case absent
     /// A record with a valid digest.
@@ -102,7 +102,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     // On disk; never renumber. Documents follow at 0x10 + `StorageRequest.Document`.
     /// The numbers of keys and of tombstones: 8 bytes each, big-endian.
     case counts = 0x01
-    /// The ceiling of the dot lease: 8 bytes, big-endian.
+    /// The highest dot counter that the node has reserved: 8 bytes, big-endian.
     case lease = 0x02
     /// The node that owns the store: 8 bytes, big-endian.
     case owner = 0x03
@@ -131,7 +131,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case ring = 0x15
     /// When the node last took part in its cluster.
     case presence = 0x16
-    /// An empty record that exists once the endings index is complete.
+    /// An empty record that exists once the index of tombstones and expiries (`Ending`) is complete.
     case endings = 0x17
     /// The Merkle leaves in which each bucket has keys.
     case bucketLeaves = 0x18
@@ -139,15 +139,16 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case access = 0x19
     /// The number of keys and bytes in each bucket.
     case usage = 0x1A
-    /// The document `regions`.
+    /// The linked regions, and each region's position in the change log.
     case regions = 0x1B
-    /// The document `missedWrites`. Programs before `FormatVersion.safeguards` ignore it.
+    /// The owners that have missed writes for which no hint exists. Programs before `FormatVersion.safeguards` ignore
+    /// this record.
     case missedWrites = 0x1C
-    /// The document `ballots`.
+    /// The highest ballot number that the node has reserved.
     case ballots = 0x1D
-    /// The document `strictness`.
+    /// The `strict-redis` setting and the list of strict buckets.
     case strictness = 0x1E
-    /// The document `logRuns`.
+    /// The history of the change log across restarts (`LogRuns`).
     case logRuns = 0x1F
 
     /// The record that stores `document`.
@@ -200,7 +201,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
 package struct ObjectCounts: Hashable, Sendable {
     /// Objects with at least one sibling.
     package var keys: UInt64 = 0
-    /// Objects with no versions, or with only delete markers and retired versions.
+    /// Objects with no versions, or with only delete markers and long-expired versions (`Version.isEnded`).
     package var tombstones: UInt64 = 0
 
     package init() {}

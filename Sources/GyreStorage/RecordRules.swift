@@ -106,7 +106,7 @@ package enum RecordRules {
             if !isDated { self.date(&version, after: siblings) }
             let marked = proposal == nil ? nil : self.dotToMark(of: version)
             if byRules {
-                // Garbage collection never removes the expired siblings of a busy key. A `SET` hides them all anyway.
+                // Garbage collection never removes a busy key's expired siblings, so let a `SET` supersede them.
                 if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
                 guard let storedVersion = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
                     if let proposal, !siblings.isEmpty {
@@ -159,7 +159,7 @@ package enum RecordRules {
         return self.decision(for: siblings, after: stored, update, shown: shown, entry: entry, name: name)
     }
 
-    /// Nil for a corrupt record.
+    /// Decodes the stored record. An absent record gives empty siblings, and a corrupt record gives nil.
     private static func siblings(of stored: StoredRecord) -> Siblings? {
         switch stored {
         case .absent: Siblings()
@@ -168,7 +168,8 @@ package enum RecordRules {
         }
     }
 
-    /// A higher ballot must not drop a replayed write, because the context would still cover the other region's writes.
+    /// The dot that a higher ballot may drop (see `Ballots`). It is nil for a write replayed from another region,
+    /// because the context would still cover that region's writes after the drop.
     private static func dotToMark(of version: Version) -> Dot? {
         version.metadata.intent?.has(.replays) == true ? nil : version.dot
     }
@@ -194,7 +195,7 @@ package enum RecordRules {
     }
 
     /// Makes the version's timestamp later than those of all stored siblings. The node's clock may be behind, or may
-    /// have been at startup, and only storage knows all siblings for certain.
+    /// have been behind at startup, and only the storage engine knows all siblings for certain.
     private static func date(_ version: inout Version, after siblings: Siblings) {
         var latest: HybridTime?
         for index in siblings.versions.indices { latest = max(latest ?? .zero, siblings.versions[index].time) }

@@ -18,7 +18,7 @@ package enum StorageTable: UInt8, Sendable {
     case values = 0x05
     /// One record per run of journal entries that is stored apart from its object.
     case journals = 0x06
-    /// Up to two records per transaction until it is forgotten: its prepared entry and its decision.
+    /// Up to two records per unfinished transaction: its prepared entry and its decision.
     case transactions = 0x07
     /// The change log: one record per commit, with the names that it changed.
     case changes = 0x08

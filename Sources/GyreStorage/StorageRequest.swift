@@ -29,12 +29,12 @@ package enum Update: Sendable {
     /// Adds a version with a new dot.
     ///
     /// - `ifAbsent`: the put is refused if any sibling is live at `now`.
-    /// - `collecting`: versions that expired before this time are removed too. If nil, they are left to the scrub.
+    /// - `collecting`: versions that expired before this time are removed too. If nil, they are left to `collect`.
     /// - `isDated`: the caller chose the timestamp. Otherwise it is advanced past those of all stored versions.
     /// - `byRules`: the siblings follow the `lww` merge rules (`Heads`).
     /// - `skipsClientLimits`: the sibling limits for clients do not apply, so that a restore can write a merged record.
-    /// - `proposal`: the new version is marked, and the record gets this ballot.
-    /// - `mayDelegate`: the put is refused if it would add an entry to a long context.
+    /// - `proposal`: the record gets this ballot, and a higher ballot can drop the new version.
+    /// - `mayDelegate`: the put is refused if it would add an entry to a long context (`RecordRules.longContext`).
     case put(
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
         isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false, proposal: WriteProposal? = nil,
@@ -51,7 +51,7 @@ package enum Update: Sendable {
     }
 }
 
-/// How much of an object a read wants.
+/// The part of a record that a read returns.
 package enum ReadDepth: Hashable, Sendable {
     /// The digest only.
     case digest
@@ -73,7 +73,7 @@ package enum MergeKind: Hashable, Sendable {
     /// No client is waiting for it, so other requests may overtake it.
     case background
     /// The record is already durable in the prepared entry of a committed transaction, so the reply need not wait for a
-    /// sync. The reply to any other write means that all earlier merges of this kind are durable too.
+    /// sync. The reply to any other write means that all earlier `prepared` merges are durable too.
     case prepared
 }
 
@@ -115,12 +115,12 @@ package enum StorageRequest: Sendable {
     /// Lists objects in storage order. Replies: `listed`, or `refused(.corrupt)` if the scan meets a damaged block.
     indirect case list(StorageTag, ObjectRange)
     /// Atomically removes the versions that expired before `expiredBefore`, keeping the context as a delete does.
-    /// Versions written before `datedSince` are kept. With `retires`, versions are retired instead. Replies: `merged`,
-    /// `refused`.
+    /// Versions written before `datedSince` are kept. With `retires`, expired versions are instead reduced to what
+    /// later merges need (`Siblings.retiringExpired`). Replies: `merged`, `refused`.
     case collect(StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil, retires: Bool = false)
-    /// Lists tombstones or expired objects from the endings index, without scanning live objects. The writer executes
-    /// this request, so everything in the reply is synced under any `durability`. Replies as for `list`, with names and
-    /// digests.
+    /// Lists tombstones or expired objects from their index (`Ending`), without scanning live objects. The writer
+    /// thread executes this request, so everything in the reply is synced under any `durability`. Replies as for
+    /// `list`, with names and digests.
     indirect case endings(StorageTag, EndingRange)
     /// Removes objects that this node has handed over to their new owners. Each is removed only if it still has the
     /// given digest, or is corrupt and the digest is nil. Reply: `removed`.
@@ -128,7 +128,7 @@ package enum StorageRequest: Sendable {
     /// A request to the read-only view with this number. Reply: `viewed`.
     indirect case view(StorageTag, UInt64, ViewRequest)
 
-    /// The small documents a node keeps.
+    /// The small pieces of node state that are stored beside the objects.
     package enum Document: UInt8, Sendable, CaseIterable {
         // On disk; never renumber.
         /// The members known at the last change, read again at the next start.
@@ -143,10 +143,10 @@ package enum StorageRequest: Sendable {
         case refilled = 3
         /// When the node last took part in its cluster. The shell encodes this document.
         case presence = 6
-        /// Written when the endings index has been built for a store that an older program wrote.
+        /// Written when the index of tombstones and expiries has been built for a store from an older program.
         case endings = 7
-        /// The Merkle leaves in which each bucket has keys. Valid only for the partitions whose trees the document
-        /// names.
+        /// The Merkle leaves in which each bucket has keys. Valid only for the partitions whose Merkle trees are named
+        /// in this document.
         case bucketLeaves = 8
         /// The users and their permissions.
         case access = 9
@@ -156,11 +156,11 @@ package enum StorageRequest: Sendable {
         case regions = 11
         /// The owners that have missed writes for which no hint exists.
         case missedWrites = 12
-        /// The leased ceiling of ballot numbers: 8 bytes, big-endian.
+        /// The highest ballot number that the node has reserved: 8 bytes, big-endian.
         case ballots = 13
         /// The `strict-redis` setting and the list of strict buckets.
         case strictness = 14
-        /// The runs of the change log.
+        /// The history of the change log across restarts (`LogRuns`).
         case logRuns = 15
     }
 
@@ -297,7 +297,7 @@ package enum StorageRefusal: Hashable, Sendable {
     case longContext(VersionVector)
     /// An open transaction appends to the record, which must not change until the transaction ends.
     case prepared
-    /// The put has a ballot that is too low, or it is a plain `SET` and the record has an unmarked version.
+    /// The put's ballot is too low, or it is a plain `SET` over a version that a higher ballot would have to keep.
     case outbid
     /// The record to merge has a lower ballot than this owner has promised.
     case promised
@@ -358,7 +358,7 @@ package enum StorageOutcome: Sendable {
     case dropped(backlog: HintBacklog, wasDropped: Bool)
     /// For each object in the request, whether it was durably removed.
     case removed([Bool])
-    /// The lease is durable.
+    /// The dot counters up to `ceiling` are durably reserved.
     case leased(ceiling: UInt64)
     /// The document is durable.
     case kept
@@ -398,7 +398,8 @@ package struct RecoveredState: Sendable {
     package var hints: [HintBacklog] = []
     /// The document `author`, if there is one.
     package var author: NodeID?
-    /// Whether `author` was drawn when the store was opened, so that the disk needs no confirmation.
+    /// Whether `author` was generated when the store was opened. No dot can then have been issued under it, so peers
+    /// need not confirm that the disk is up to date.
     package var isAuthorUnused = false
     /// The document `presence`, if there is one.
     package var presence: ByteBuffer?
@@ -418,14 +419,14 @@ package struct RecoveredState: Sendable {
     package var ballots: ByteBuffer?
     /// The document `logRuns`, if there is one.
     package var logRuns: ByteBuffer?
-    /// The change log.
+    /// The range of the change log that is on disk.
     package var changes = LogExtent()
     /// Whether the previous process may have sent writes to other nodes that this disk does not have.
     package var mayHaveForgotten = false
-    /// Whether the document `refilled` is there.
+    /// Whether the rebuild of a lost disk has finished (the document `refilled`).
     package var isRefilled = false
-    /// Whether the endings index is complete. In a store from an older program, ordered listings of all objects build
-    /// the index. The node then writes the document `endings`.
+    /// Whether the index of tombstones and expiries (`Ending`) is complete. In a store from an older program, ordered
+    /// listings of all objects build the index. The node then writes the document `endings`.
     package var hasEndings = true
     /// Whether there are objects or tombstones.
     package var holdsObjects = false

@@ -55,7 +55,7 @@ package struct ViewRange: Sendable {
 
 /// Objects or hints of a view.
 package struct ViewPage: Sendable {
-    /// The entries of a listing all have a digest, because corrupt records are left out.
+    /// The objects or hints. In a listing, every entry has a digest, because corrupt records are left out.
     package private(set) var entries: [ListedObject] = []
     /// The total size of the entries' names and records.
     package private(set) var bytes = 0
@@ -68,7 +68,7 @@ package struct ViewPage: Sendable {
     /// The bytes of all records that were read, even if only their digests were wanted.
     private var scannedBytes = 0
 
-    /// A listing of digests reads at most this many times the bytes that its page may have.
+    /// A listing of digests reads at most this multiple of the page's `bytesMax` from disk.
     private static let scanFactor = 16
 
     /// An empty page.
@@ -111,7 +111,7 @@ package struct ViewPage: Sendable {
 package struct ViewPartitions: Sendable {
     /// The node that the hints are for; nil for objects, and if there are no further hints.
     package var target: NodeID?
-    /// The indexes in ascending order.
+    /// The partition indexes, in ascending order.
     package private(set) var indexes: [UInt32] = []
     /// Whether a partition may be missing because a part of the store could not be read.
     package var hasLostBlocks = false
@@ -155,7 +155,7 @@ package enum ViewOutcome: Sendable {
         }
     }
 
-    /// The bytes of the records that it carries.
+    /// The total size of the records in this reply.
     package var bytes: Int {
         switch self {
         case .open, .closed, .partitions: 0

@@ -38,10 +38,10 @@ package struct Collection: Equatable, Sendable {
     /// The members put or removed (nil) since the collection was read from a journal. The dictionary is nil if the
     /// collection must be written whole.
     private(set) var changes: [ByteBuffer: Member?]?
-    /// The keys in `changes` that are not applied to the trees yet. The trees are shared with the collection that was
-    /// read, so each update would copy a path.
+    /// The keys in `changes` that are not applied to `tree` and its indexes yet. These trees are shared with the
+    /// collection that was read, so each update would copy a path.
     private var unsettled: [ByteBuffer] = []
-    /// Whether an unsettled change adds or removes a member, which makes the ranks in `tree` stale.
+    /// Whether a change in `unsettled` adds or removes a member, which makes the ranks in `tree` stale.
     private var isShifted = false
     /// The number of members, including expired ones.
     private var size = 0
@@ -53,9 +53,9 @@ package struct Collection: Equatable, Sendable {
     private var ranks: Ranking?
     /// The index by hash. It is built by the first paged scan.
     private var hashes: Ranking?
-    /// The tallies of the numbers that were removed.
+    /// The increments of removed members, which are needed to merge concurrent increments.
     var hidden = HiddenNumbers()
-    /// Whether any member is a number, or has been one since the collection was read.
+    /// Whether any member is a counter, or has been a counter since the collection was read.
     private var hadNumber = false
     /// The totals over the segments of a long list.
     package private(set) var sums = SegmentSums()
@@ -90,7 +90,7 @@ package struct Collection: Equatable, Sendable {
 
     package var isEmpty: Bool { self.size == 0 }
 
-    /// Whether the collection may contain a number, including a hidden one.
+    /// Whether the collection may contain an incremented member, or the `HiddenNumbers` of a removed member.
     package var hasNumbers: Bool { self.hadNumber || self.hasHidden }
 
     /// Sorted by key.
@@ -204,9 +204,9 @@ package struct Collection: Equatable, Sendable {
         return self.find(key).member
     }
 
-    /// Looks up a key in `tree`, ignoring unsettled changes.
+    /// Looks up a key in `tree`, ignoring the pending changes in `unsettled`.
     private func find(_ key: ByteBuffer) -> (place: Int, member: Member?) {
-        // The outline contains all of a short key, so the comparison need not fetch the bytes of other keys.
+        // A short key fits into its inline prefix (`outline`), so the bytes of other keys need not be fetched.
         let (outline, length) = (key.outline, key.readableBytes)
         let isShort = length <= MemoryLayout<UInt128>.size
         let place = self.tree.rank(near: outline) { isShort ? $0.readableBytes < length : Self.order($0, key) < 0 }
@@ -312,7 +312,7 @@ package struct Collection: Equatable, Sendable {
         return old
     }
 
-    /// Makes the next journal entry name a key whose member has not changed.
+    /// Includes `key` in the next journal entry, although its member has not changed.
     mutating func mention(_ key: ByteBuffer) {
         let member = self.member(key)
         self.changes?.updateValue(member, forKey: key)
@@ -368,7 +368,7 @@ package struct Collection: Equatable, Sendable {
     mutating func apply(_ members: [Member], removed: [ByteBuffer], seen: VersionVector, by dot: Dot?) {
         for member in members { self.set(member.key, to: member) }
         for key in removed { self.set(key, to: nil) }
-        // A long write to a large collection has several entries.
+        // A long write to a large collection has several entries, so `dots` may already contain `dot`.
         for earlier in self.dots where earlier != dot { self.seen.record(earlier) }
         self.seen.merge(seen)
         self.dots = dot.map { [$0] } ?? []
@@ -386,7 +386,7 @@ package struct Collection: Equatable, Sendable {
 
     // MARK: - Joining
 
-    /// All members and their rivals as a flat list, sorted by key and then by origin.
+    /// All members and their concurrent values as a flat list, sorted by key and then by origin.
     private var everyMember: [Member] {
         var all: [Member] = []
         all.reserveCapacity(self.size)
@@ -434,7 +434,8 @@ package struct Collection: Equatable, Sendable {
         self.dots.removeAll { self.seen.covers($0) }
     }
 
-    /// A placeholder for the dot of the write that copies a number. The number's old parts have dots of another key.
+    /// A placeholder dot for the base value of a counter that is copied from another key, whose dots do not apply here.
+    /// The decoder replaces it with the dot of the write that stored the copy.
     static let copied = Dot(node: NodeID(rawValue: 0), counter: 1)
 
     /// A copy to store under another key. All of its members count as new.

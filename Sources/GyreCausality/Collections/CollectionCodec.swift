@@ -97,11 +97,11 @@ extension Collection {
         } catch { return false }
     }
 
-    /// What one entry of a journal contains.
+    /// The decoded contents of one journal entry.
     struct Change {
         let members: [Member]
         let removed: [ByteBuffer]
-        /// The writes that its writer had seen.
+        /// The writes that the entry's writer had seen.
         let seen: VersionVector
         /// The hidden numbers of these members and keys, if the entry lists them.
         let hidden: HiddenNumbers
@@ -160,7 +160,7 @@ extension Collection {
         let seen = try VersionVector(decoding: &reader)
         let count = try reader.readVarint()
         guard count <= UInt64(reader.readableBytes / 3) else { throw .truncated }
-        // Members are decoded directly into the leaves, because copying them takes as long as decoding them.
+        // Decode members directly into the tree's leaves, because copying them takes as long as decoding them.
         let width = RankedTree<Member>.initialWidth
         var leaves: [[Member]] = []
         var members: [Member] = []
@@ -171,7 +171,7 @@ extension Collection {
             guard members.isEmpty || members[members.count - 1].precedes(member) else {
                 throw .invalid(field: "order of members")
             }
-            // A member stays in the same leaf as its rivals.
+            // All concurrent values of one key must stay in the same leaf.
             if members.count == width, members[width - 1].key != member.key {
                 leaves.append(members)
                 members = []
@@ -246,7 +246,7 @@ extension Collection {
             members.append(copy)
         }
         for (key, member) in changes {
-            // Only a member that comes from another region can have rivals.
+            // Only a member that comes from another region can have concurrent values here.
             if let rivals = member?.rivals { members += rivals }
             if let member { members.append(member) } else { removed.append(key) }
         }

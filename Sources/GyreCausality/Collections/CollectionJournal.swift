@@ -17,7 +17,7 @@ package struct CollectionJournal: Sendable {
     private(set) var start: JournalMark
     /// The entries from `start` to `mark`. Empty for a list, because a list never becomes large.
     private(set) var entries = JournalEntries()
-    /// The length of the journal when its start was last seen to move.
+    /// The length of the journal when it was last seen to drop old entries.
     private(set) var trimmedAt = 0
 
     /// The bytes of the entries that are stored.
@@ -62,7 +62,7 @@ package struct CollectionJournal: Sendable {
         return self
     }
 
-    /// Whether this journal is large, and a tail has all entries from its mark on. Their checksums are not compared.
+    /// Whether this journal is large, and `tail` has all entries after `mark`. Checksums are not compared.
     package func isContinued(by tail: Version) -> Bool {
         guard self.isLarge else { return false }
         let bytes = tail.bytes(after: self.mark)
@@ -80,7 +80,7 @@ package struct CollectionJournal: Sendable {
         value: ByteBuffer, metadata: VersionMetadata
     )? {
         guard !self.isLarge else { return nil }
-        // Each seal rewrites the head of a long list.
+        // A long list may have a longer journal, because it is rewritten anyway whenever it fills a new segment.
         let base =
             changed.isLong
             ? changed.bytes + 8 * Self.slackBytes : min(self.firstBytes, changed.bytes + changed.hidden.bytes)
@@ -100,7 +100,7 @@ extension Siblings {
     package func withoutJournals() -> Siblings {
         let versions = self.versions.map { version in
             guard version.journal != nil else { return version }
-            // A string that cannot be read stays a journal, so that its entries are not taken for its value.
+            // An undecodable string journal stays a journal, so that its entries are not mistaken for the string.
             if version.isStringJournal { return version.withoutStringJournal ?? version }
             var reader = ByteReader(version.value)
             let first = try? JournalEntry(decoding: &reader)

@@ -1,4 +1,4 @@
-/// How large the collections of a bucket may grow (docs/internals/collections.md#large-collections). Pure value.
+/// How large the collections of a bucket may grow (docs/internals/collections.md#large-collections).
 package struct CollectionLimits: Hashable, Sendable {
     /// The limits for buckets in which concurrent writes can leave siblings, all of which must fit into one frame.
     package static let ordinary = CollectionLimits.large.withoutLarge
@@ -33,8 +33,8 @@ package struct CollectionLimits: Hashable, Sendable {
     /// Consumer groups may fill a stream up to this size, so that a full stream can still be consumed.
     package var streamBytesMax: Int { self.bytesMax + self.bytesMax / 16 }
 
-    /// Whether a collection is stored as a large one. It stays large until it has shrunk by a quarter of the threshold,
-    /// so that a size near the threshold does not cause a rewrite again and again.
+    /// Whether a collection is stored as large. A large collection stays large until it is a quarter below
+    /// `largeAboveBytes`, so that a size near this threshold does not cause repeated rewrites.
     package func isLarge(_ collection: Collection, wasLarge: Bool) -> Bool {
         guard collection.kind != .list else { return false }
         if wasLarge { return collection.bytes > self.largeAboveBytes - self.largeAboveBytes / 4 }
@@ -48,7 +48,7 @@ package struct CollectionLimits: Hashable, Sendable {
 
     /// The usual size of an entry of a large journal, and of one step of trimming.
     var pieceBytes: Int { max(64, self.largeAboveBytes / 2_048) }
-    /// One write drops no further entries after it has copied this much.
+    /// A write stops trimming the journal after it has copied this many bytes of live members.
     var copiedBytesMax: Int { max(4 * self.pieceBytes, self.largeAboveBytes / 2) }
     /// Above this journal length, every write trims the journal.
     var urgentJournalBytes: Int { self.bytesMax + self.bytesMax / 2 }

@@ -1,7 +1,7 @@
 import GyreBase
 package import NIOCore
 
-/// Cuts the value of a put into several entries of a journal, without building its members.
+/// Splits the value of a put into several journal entries, without decoding its members.
 extension Collection {
     /// An upper bound on `bytes` for an encoded whole collection, or nil if `value` is not one.
     ///
@@ -27,7 +27,7 @@ extension Collection {
             writer.writeImmutableBuffer(bytes)
             body(writer.finish())
         }
-        // The key of the member that has filled the piece. Its rivals follow it, and must stay with it.
+        // The key of the member that filled the piece. Further values of that key must stay in the same piece.
         var lastKey: ByteBuffer?
         for _ in 0..<count {
             if let key = lastKey {
@@ -47,7 +47,7 @@ extension Collection {
         finishPiece(reader.slice(ofLast: start))
     }
 
-    /// Reads up to the first member. `head` is the form and the writes that were seen.
+    /// Reads up to the first member. `head` is the format byte and the version vector of seen writes.
     private static func readHead(_ reader: inout ByteReader) throws(DecodeError) -> (head: ByteBuffer, count: Int) {
         var start = reader.readableBytes
         var form = try reader.readFixed(as: UInt8.self)

@@ -1,9 +1,9 @@
 import GyreBase
 package import NIOCore
 
-/// The tallies of numbers that were removed from a collection.
+/// The *tallies* (`Counter` states) of incremented members that were removed from a collection.
 ///
-/// A coordinator that increments a number concurrently with its removal continues from its old total. Only these
+/// A coordinator that increments a member concurrently with its removal continues from its old total. Only these
 /// tallies show how much of that total was removed. They can be derived from the entries of a journal, so normally only
 /// a whole collection stores them.
 struct HiddenNumbers: Sendable {
@@ -107,7 +107,7 @@ struct HiddenNumbers: Sendable {
 }
 
 extension Collection.Member {
-    /// The parts of this member's counter that `new` does not carry forward, marked as seen.
+    /// The increments of this member that its replacement `new` does not carry forward, marked as removed.
     func hidden(by new: @autoclosure () -> Self?) -> HiddenNumbers.Number? {
         guard self.hasNumber else { return nil }
         var counter = self.sum.counter.parts(newerThan: new()?.sum.counter ?? Counter())

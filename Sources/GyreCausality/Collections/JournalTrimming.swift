@@ -1,7 +1,7 @@
 import GyreBase
 package import NIOCore
 
-/// The stored entries of a journal, oldest first. A copy shares them, as a copy of a collection shares its members.
+/// The stored entries of a journal, oldest first. Copies of this value share their storage.
 struct JournalEntries: Sendable {
     /// One or more whole entries.
     private struct Run: Keyed {
@@ -57,7 +57,7 @@ extension CollectionJournal {
         case tooMuchWork
     }
 
-    /// What one write drops from the journal.
+    /// One trimming step: the new start of the journal, and the live members of the dropped entries.
     private struct Step {
         var start: JournalMark
         var copied: [Collection.Member] = []
@@ -87,18 +87,18 @@ extension CollectionJournal {
         return .entry(value, changed.kind.metadata.appending(to: self.mark).trimming(trim))
     }
 
-    /// How many bytes this write should trim. Small writes trim only occasionally, to amortize the fixed cost of a
-    /// step.
+    /// The number of old journal bytes that this write should drop. Small writes trim only occasionally, to amortize
+    /// the fixed cost of a trimming step.
     private func bytesToDrop(for changed: Collection, writing bytes: Int, _ limits: CollectionLimits) -> Int {
         let length = self.bytes + bytes
-        // Expired fields count as live until a step finds them.
+        // Expired fields count as live until trimming finds them, so a collection with expiries is always trimmed.
         guard length > changed.bytes + changed.bytes / 3 || changed.hasExpiringMembers else { return 0 }
         let appended = self.mark.length + bytes - self.trimmedAt
         guard appended * Self.trimRatio >= limits.pieceBytes || length > limits.urgentJournalBytes else { return 0 }
         return max(limits.pieceBytes, bytes * Self.trimRatio)
     }
 
-    /// Returns nil if it would have to read more than `workBytesMax`.
+    /// Plans the removal of about `bytes` of the oldest entries. Returns nil if that reads more than `workBytesMax`.
     private func step(
         dropping bytes: Int, of changed: Collection, _ limits: CollectionLimits, _ removalTime: UInt64,
         _ workBytesMax: Int

@@ -37,7 +37,7 @@ extension Collection {
         return Int64(bitPattern: bits ^ 1 << 63)
     }
 
-    /// Pushes elements one by one onto the front or back, calling `mark` for each.
+    /// Pushes elements in order onto the front or back. `mark` supplies the random suffix of each key.
     package mutating func push(_ values: [ByteBuffer], isFront: Bool, mark: () -> UInt64) {
         let step = isFront ? -Self.placeStep : Self.placeStep
         var place = self.isEmpty ? -step : Self.place(self[isFront ? 0 : self.count(at: 0) - 1].key)
@@ -67,7 +67,7 @@ extension Collection {
         return all
     }
 
-    /// The member of that rank.
+    /// The element or segment reference at `rank`.
     package func part(at rank: Int) -> ListPart {
         let (key, value) = self[rank]
         return Segment(key: key, value: value).map(ListPart.segment) ?? .element(value)
@@ -127,7 +127,7 @@ extension Collection {
         }
     }
 
-    /// Gives an element another value. Returns false, and changes nothing, if the `rights` do not allow it.
+    /// Replaces the element at `index`. Returns false, and changes nothing, if `rights` forbid splitting its segment.
     package mutating func set(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool {
         let rank = self.locate(index).rank
         if case .element = self.part(at: rank) {
@@ -183,11 +183,11 @@ extension Collection {
         return true
     }
 
-    /// Adds an element between two members that have no free place between them, by choosing its mark. Returns false if
-    /// too few marks are left to keep it apart from an element that another region adds there.
+    /// Adds an element between two members that have no free position between them, by choosing its key's random
+    /// suffix. Returns false if too few suffixes are left to avoid a collision with an insertion by another region.
     private mutating func squeeze(_ value: ByteBuffer, before rank: Int, mark: UInt64) -> Bool {
         guard rank > 0, rank < self.count(at: 0) else { return false }
-        // The low 16 bits are the tag of a region.
+        // Ignore the low 16 bits, which identify a region.
         let low = self.member(at: rank - 1).outline >> 16
         let gap = (self.member(at: rank).outline >> 16) - low
         guard gap >= 1 << 32 else { return false }

@@ -11,7 +11,7 @@ extension Collection {
 
     enum Content: Equatable, Sendable {
         case bytes(ByteBuffer)
-        /// A number, and the increment that the write in progress adds to it.
+        /// A counter, and the increment that the write in progress adds to it.
         indirect case count(Counter, adding: Int64)
     }
 
@@ -45,14 +45,14 @@ extension Collection {
             return ByteBuffer(string: String((counter.value ?? 0) &+ added))
         }
 
-        /// Whether this member or one of its rivals is a number.
+        /// Whether this member or one of its concurrent values is a counter.
         var hasNumber: Bool {
             if case .count = self.content { true } else { self.rivals?.contains(where: \.hasNumber) ?? false }
         }
 
         func isLive(at now: UInt64) -> Bool { self.end.map { $0 > now } ?? true }
 
-        /// The joined counters of this member and its rivals, and the pending increment.
+        /// The joined counters of this member and its concurrent values, and the pending increment.
         var sum: (counter: Counter, adding: Int64) {
             var (counter, added) = (Counter(), Int64(0))
             if case .count(let existing, let adding) = self.content { (counter, added) = (existing, adding) }
@@ -73,7 +73,7 @@ extension Collection {
 }
 
 extension [Collection.Member] {
-    /// Appends the next member in sort order. If the last member has the same key, it becomes a rival of the new one.
+    /// Appends the next member in sort order. If the last member has the same key, it moves into `member.rivals`.
     mutating func gather(_ member: consuming Collection.Member) {
         if !self.isEmpty, self[self.count - 1].outline == member.outline, self[self.count - 1].key == member.key {
             var last = self.removeLast()

@@ -1,7 +1,8 @@
 import GyreBase
 import NIOCore
 
-/// Joins the fields and scores that were incremented (docs/internals/causality.md#writing).
+/// Joins the fields and scores that were incremented (docs/internals/causality.md#writing). A *base* is a value that
+/// was set, and to which increments are added.
 extension Collection {
     /// Like `join`, but also subtracts from each number the increments that the other side has removed.
     mutating func joinWithNumbers(_ other: Collection) {
@@ -23,7 +24,7 @@ extension Collection {
         self.hideNumbers(of: other)
     }
 
-    /// All known increments of a member, including the removed ones. The result has no base.
+    /// All known increments of a member, including removed increments. The result has no base value.
     func increments(of key: ByteBuffer) -> Counter {
         var counter = self.hidden.find(key).number?.counter ?? Counter()
         if let member = self.member(key) { counter.join(member.sum.counter) }
@@ -40,7 +41,7 @@ extension Collection {
         return local
     }
 
-    /// Bases merge as members do: a base remains unless one side has seen it and no longer has it.
+    /// The base values of `key` after a join. A base is kept unless one side has seen it and no longer has it.
     private func bases(of key: ByteBuffer, joinedWith other: Collection) -> [Counter.Base] {
         let local = self.member(key)?.bases ?? []
         let theirs = other.member(key)?.bases ?? []
@@ -52,7 +53,7 @@ extension Collection {
 }
 
 extension Collection.Member {
-    /// The value that this write has set, or that it adds to. Rivals are not considered.
+    /// The value that this member was set to, before any increments. `rivals` are not considered.
     private var base: Counter.Base? {
         switch self.content {
         case .bytes(let value): self.origin.flatMap { Counter(value, $0.time, $0.dot).base }
@@ -60,7 +61,7 @@ extension Collection.Member {
         }
     }
 
-    /// The values that were set and not removed. The list may contain duplicates.
+    /// The base values of this member and its `rivals` that were not removed. The list may contain duplicates.
     fileprivate var bases: [Counter.Base] {
         var all = self.rivals?.compactMap(\.base) ?? []
         if let base = self.base { all.append(base) }
@@ -69,7 +70,7 @@ extension Collection.Member {
         return all.filter { $0.isLater(than: removed) }
     }
 
-    /// Makes the member store exactly these bases. Its increments are added to the latest one.
+    /// Makes the member store exactly these base values. Its increments are added to the latest base.
     fileprivate mutating func keepOnly(bases: [Counter.Base], hasSeen: (Dot) -> Bool) {
         var rivals = self.rivals?.compactMap { $0.withoutBase(unlessIn: bases) } ?? []
         if case .count(var counter, let added) = self.content {
@@ -82,7 +83,7 @@ extension Collection.Member {
             counter.base = latest?.value == nil ? nil : latest
             self.content = .count(counter, adding: added)
         }
-        // An earlier base counts again if the later ones are removed, so it is stored as a rival.
+        // An earlier base counts again if the later bases are removed, so it is stored as a concurrent value.
         for base in bases where base != self.base {
             let isStored = rivals.contains { $0.base == base || $0.origin?.dot == base.dot }
             // The encoding can name only writes that the collection has seen.
@@ -94,7 +95,7 @@ extension Collection.Member {
         self.rivals = rivals.isEmpty ? nil : rivals.sorted { $0.precedes($1) }
     }
 
-    /// Returns nil if nothing remains of this rival.
+    /// This concurrent value without its base, unless the base is in `bases`. Returns nil if nothing remains.
     private func withoutBase(unlessIn bases: [Counter.Base]) -> Self? {
         guard let base = self.base, !bases.contains(base) else { return self }
         guard case .count(var counter, let added) = self.content else { return nil }

@@ -88,7 +88,7 @@ struct RankedTree<Element: Keyed>: Sendable {
         }
     }
 
-    /// The indexes in `range` whose outline equals `outline`, or the whole range if `outline` is nil.
+    /// The indexes in `range` whose key prefix equals `outline`, or the whole range if `outline` is nil.
     @inline(__always)
     private static func ties(with outline: UInt128?, in range: Range<Int>, _ at: (Int) -> UInt128) -> Range<Int> {
         guard let outline else { return range }
@@ -176,7 +176,7 @@ struct RankedTree<Element: Keyed>: Sendable {
 
     /// Replaces the element at `rank`. The new element must have the same key.
     mutating func replace(at rank: Int, with element: Element) {
-        // The bytes of the old key may be the last reference to an entry that its journal has dropped.
+        // Replace the cached key too, because the old key may keep a dropped journal entry in memory.
         if rank == 0 { self.firstKey = element.key }
         guard !self.children.isEmpty else {
             self.elements[rank] = element
@@ -190,7 +190,7 @@ struct RankedTree<Element: Keyed>: Sendable {
         if let upper = self.insertBelow(element, at: rank) { self = RankedTree(children: [self, upper]) }
     }
 
-    /// Returns the upper half of a node that has become too wide.
+    /// Inserts into this subtree. If the node becomes too wide, splits it and returns the upper half.
     private mutating func insertBelow(_ element: Element, at rank: Int) -> RankedTree? {
         self.count += 1
         if rank == 0 { (self.firstKey, self.firstOutline) = (element.key, element.outline) }

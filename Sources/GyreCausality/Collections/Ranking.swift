@@ -27,7 +27,7 @@ package struct Scored: Comparable, Keyed {
     }
 }
 
-/// The members of a sorted set in the order of their scores. Pure value.
+/// The members of a sorted set in the order of their scores.
 package struct Ranking: Sendable {
     private var tree: RankedTree<Scored>
 

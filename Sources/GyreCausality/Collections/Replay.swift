@@ -8,27 +8,27 @@ package enum MissingEntries: Equatable, Sendable {
     case entries(ByteBuffer)
     /// An entry depends on a write that the region has not received and that is not in an entry before it.
     case earlierWrites
-    /// The first entry, which is the whole collection.
+    /// The region lacks the first entry, or the entries cannot be replayed, so it needs the whole collection.
     case everything
 }
 
 extension Version {
-    /// Whether this is a journal, or the tail of one, that another region can merge into its own journal.
+    /// Whether this is a journal, or a journal's tail, that another region can merge into its own journal.
     ///
-    /// A list is not replayable, because its writes may have to seal segments.
+    /// A list is not replayable, because its writes may have to move elements into segments.
     package var isReplayable: Bool {
         guard let kind = self.collectionKind, kind != .list, self.journal != nil else { return false }
         guard Lifetime(self.metadata) != nil, !self.isEnded, !self.isLargeJournal else { return false }
         return self.bytesMissing == 0 || !self.hasHiddenNumbers || self.listsHiddenNumbers
     }
 
-    /// Whether its collection has hidden numbers.
+    /// Whether this version's collection has `HiddenNumbers`.
     package var hasHiddenNumbers: Bool { Lifetime(self.metadata)?.hasHidden ?? false }
 
-    /// Whether it has hidden numbers, and each entry of its journal lists those of the members that it changes.
+    /// Whether the collection has `HiddenNumbers`, and each journal entry lists those of the members that it changes.
     package var listsHiddenNumbers: Bool { Lifetime(self.metadata)?.listsHidden ?? false }
 
-    /// When a client last added to its collection. A replay does not change that time.
+    /// When a client last added to this version's collection. A replay does not change that time.
     package var lastAddition: WallTime { Lifetime(self).date.wall }
 
     /// The entries of the journal that a replica with this context is missing.
@@ -53,7 +53,7 @@ extension Version {
     }
 }
 
-/// The timestamps, the expiry and the tally of a collection after another region's version was merged into it. Pure value.
+/// The timestamps, expiry and `Counter` state of a collection after another region's version was merged into it.
 package struct MergedHead: Sendable {
     /// In milliseconds since 1970; nil for never.
     package let expiry: UInt64?
@@ -70,7 +70,7 @@ package struct MergedHead: Sendable {
         self.tally = heads.counter
     }
 
-    /// Adds the timestamps and the tally to the metadata of a put. `Heads.prepare` reads these fields.
+    /// Adds the timestamps and the `Counter` state to the metadata of a put. `Heads.prepare` reads these fields.
     package func added(to metadata: VersionMetadata) -> VersionMetadata {
         var controls: [(ControlField, ByteBuffer)] = [(.lifetime, self.lifetime.encoded)]
         if !self.tally.isEmpty { controls.append((.tally, self.tally.encoded)) }
@@ -97,7 +97,7 @@ extension Collection {
         return true
     }
 
-    /// Joins a whole collection. Only the members that this changes become part of `changes`.
+    /// Joins a whole collection. Only the members that the join modifies are recorded in `changes`.
     package mutating func join(whole other: Collection) {
         let keys = self.members.keys(differingFrom: other.members, precedes: Member.keyPrecedes) { $0.isSame(as: $1) }
         self.join(other, under: keys + self.hidden.keys(differingFrom: other.hidden))
@@ -112,7 +112,7 @@ extension Collection {
         self.see(all: part)
     }
 
-    /// The keys must be sorted and unique.
+    /// A collection with only the members at `keys`, which must be sorted and unique.
     private func restricted(to keys: [ByteBuffer]) -> Collection {
         var part = Collection(self.kind, members: keys.compactMap(self.member), seen: self.seen, dots: self.dots)
         part.hidden = self.hidden.restricted(to: keys)

@@ -4,7 +4,7 @@ package import NIOCore
 package struct SealingRule: Sendable {
     /// A list above this size becomes *long*. Programs without segment support can read shorter lists in full.
     package var longBytes = Collection.bytesMax
-    /// A long list is sealed whenever it has this many unsealed bytes. A segment has up to twice as many.
+    /// A long list is sealed when this many bytes are outside segments. A segment has up to twice as many bytes.
     package var segmentBytes = 1 << 20
 
     /// From this size on, the elements that any region adds to a list belong to the region that seals it.
@@ -13,7 +13,7 @@ package struct SealingRule: Sendable {
     /// Creates a rule with the default sizes.
     package init() {}
 
-    /// Whether a collection is to be sealed before it is written.
+    /// Whether `list` must move elements into segments before it is written.
     package func isDue(_ list: Collection) -> Bool {
         guard list.isLong else { return list.kind == .list && list.bytes > self.longBytes }
         return list.unsealedBytes >= self.segmentBytes
@@ -21,12 +21,12 @@ package struct SealingRule: Sendable {
     }
 }
 
-/// Moves the elements of a list into segments, one segment at a time. Pure value.
+/// Moves the elements of a list into segments, one segment at a time.
 package struct Sealing: Sendable {
     private let list: Collection
     private let members: RankedTree<Collection.Member>
     private let bytesMax: Int
-    /// The ranks that are still to be sealed, ascending.
+    /// The ranks of the elements that have yet to be moved into segments, in ascending order.
     private var ranks: ArraySlice<Range<Int>>
     private var place = 0
     private var sealed: [Collection.Member] = []

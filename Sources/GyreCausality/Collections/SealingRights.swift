@@ -1,17 +1,17 @@
 package import GyreBase
 package import NIOCore
 
-/// A node's view of the regions that write lists.
+/// The linked regions and each bucket's home region, from which `SealingRights` are derived.
 package struct SealingTable: Sendable {
     /// One of the linked regions.
     package struct Region: Sendable {
         let name: String
         /// The low 16 bits of the key of each member that belongs to the region. Imported elements may have 0 there.
         let tag: UInt16
-        /// Its present and former members.
+        /// The region's present and former nodes.
         let nodes: Set<NodeID>
 
-        /// The tag follows from the name, so that elements keep their region when the cluster is linked later.
+        /// The tag is a hash of the name, so that list elements keep their region if the cluster is linked later.
         package init(name: String, nodes: Set<NodeID>) {
             self.name = name
             self.tag = max(1, UInt16(truncatingIfNeeded: StableHash.xxh3(name)))
@@ -34,24 +34,24 @@ package struct SealingTable: Sendable {
         self.exclusive = exclusive
     }
 
-    /// What the local region may do with the lists of a bucket.
+    /// The local region's rights to restructure the lists in `bucket`.
     package func rights(in bucket: ByteBuffer) -> SealingRights {
         SealingRights(table: self, home: self.homes[bucket], isExclusive: self.exclusive.contains(bucket))
     }
 }
 
-/// Which members of a list the local region may replace with new ones (docs/internals/collections.md#linked-regions).
-/// Pure value.
+/// Decides which list members the local region may replace (docs/internals/collections.md#linked-regions).
 ///
-/// A seal, a split and a renumbering each replace members. If two regions replaced the same member, the merge would keep
-/// both results. Each member therefore belongs to one region, and every region can tell which from the member alone.
+/// Moving elements into a segment (*sealing*), splitting a segment and renumbering all replace members. If two regions
+/// replaced the same member, the merge would keep both results. Each member therefore belongs to one region, which can
+/// be determined from the member alone.
 package struct SealingRights: Sendable {
     /// The number of members that are sampled to find the region that seals a list.
     private static let samples = 16
 
     fileprivate let table: SealingTable
     fileprivate let home: String?
-    /// Whether the local region is the home, and has all writes that other regions made before they knew that.
+    /// Whether the local region is the bucket's home, and has all writes that other regions made before they knew that.
     fileprivate let isExclusive: Bool
 
     /// The name of the local region.
@@ -63,7 +63,7 @@ package struct SealingRights: Sendable {
     /// Whether the local region is the home of the bucket.
     package var isHome: Bool { self.home == self.region }
 
-    /// A region that is not the home cannot write at all, and its commands fail for that reason.
+    /// Whether any member may be replaced. This holds outside the bucket's home too, where all writes fail anyway.
     private var isUnrestricted: Bool { !self.isLinked || self.isExclusive || self.home != nil && !self.isHome }
 
     // MARK: - Members
@@ -84,10 +84,11 @@ package struct SealingRights: Sendable {
 
     // MARK: - Lists
 
-    /// The index of the region that seals a list in a bucket without a home.
+    /// The index of the region that moves a list's elements into segments, in a bucket without a home region.
     ///
-    /// The regions may disagree about it, which is safe. Each of them sees its own pushes first, so with a plain
-    /// majority, two equally busy regions would each choose themselves forever.
+    /// The regions may disagree about the result, which is safe. A quarter of the sampled members is enough to be
+    /// chosen. Each region sees its own pushes first, so with a majority rule, two equally busy regions would each
+    /// choose themselves forever.
     private func sealer(of list: Collection, rule: SealingRule) -> Int {
         guard self.isLinked, !list.isEmpty, list.isLong || list.bytes >= rule.claimedBytes else {
             return self.table.localIndex
@@ -101,32 +102,32 @@ package struct SealingRights: Sendable {
         return shares.firstIndex { $0 >= enough } ?? self.table.localIndex
     }
 
-    /// The tag for the members that are added to a list now.
+    /// The region tag for the keys of new members of `list`.
     fileprivate func tag(forAdditionsTo list: Collection, rule: SealingRule) -> UInt16 {
         self.table.regions[self.home == nil ? self.sealer(of: list, rule: rule) : self.table.localIndex].tag
     }
 
-    /// Whether `bytes` more bytes fit into the head of a list, or the local region can make room by sealing.
+    /// Whether `bytes` more bytes fit into the list's own record, or the local region can move elements to segments.
     package func canAdd(bytes: Int, to list: Collection, rule: SealingRule) -> Bool {
         self.isUnrestricted || list.bytes + bytes <= rule.longBytes
             || self.selection(in: list, rule: rule) != nil
     }
 
-    /// The ranks of the members that a write must seal in linked regions; empty for none. Before the write, the head
-    /// had `unsealedBefore` bytes of elements.
+    /// The ranks of the elements that a write must move into segments when regions are linked. `unsealedBefore` is the
+    /// size of the elements that were outside segments before the write.
     package func ranksToSeal(in list: Collection, unsealedBefore: Int, rule: SealingRule) -> [Range<Int>] {
-        // Some elements stay in the head, so its size alone would make every write examine all of them.
+        // Some elements never move into segments. Check for growth, or every write would examine all of them.
         let steps = list.unsealedBytes / rule.segmentBytes
         let isDue = list.isLong ? steps > unsealedBefore / rule.segmentBytes || steps >= 8 : rule.isDue(list)
         guard isDue, let selection = self.selection(in: list, rule: rule) else { return [] }
         return 2 * selection.sealedBytes >= rule.segmentBytes ? selection.ranks : []
     }
 
-    /// The elements to seal, or nil if the local region must not seal the list or would leave too much in its head.
+    /// The elements to move into segments. Nil if the local region may not move any, or too many bytes would remain.
     private func selection(in list: Collection, rule: SealingRule) -> Selection? {
         let members = list.members
         if self.isExclusive { return Selection(ranks: [0..<members.count], sealedBytes: list.unsealedBytes) }
-        // A region that has not yet heard of the home may be sealing its own elements.
+        // Select only local elements: a region that does not know the bucket's home yet may be sealing its own.
         if self.isHome {
             return self.selectLocal(members, in: 0..<members.count, keptBytesMax: rule.longBytes / 2, rule: rule)
         }
@@ -177,7 +178,7 @@ package struct SealingRights: Sendable {
     }
 }
 
-/// Draws the marks for the elements that one command adds to a list. Pure value.
+/// Generates the random key suffixes (*marks*) of the elements that one command adds to a list.
 package struct ListMarks {
     private var random: SeededRandom
     private let tag: UInt16?
@@ -188,7 +189,7 @@ package struct ListMarks {
         self.tag = rights?.tag(forAdditionsTo: list, rule: rule)
     }
 
-    /// A random mark that has the tag of the region to which the element belongs.
+    /// A random key suffix. Its low 16 bits are the tag of the element's region, if there is one.
     package mutating func next() -> UInt64 {
         let mark = self.random.next()
         return self.tag.map { mark & ~0xFFFF | UInt64($0) } ?? mark
@@ -203,13 +204,14 @@ private struct Run {
     var bordersOnOtherRegion = false
 }
 
-/// The elements to seal, and the size of those that must stay in the head.
+/// The elements to move into segments, and the size of the elements that must stay in the list's own record.
 private struct Selection {
     var ranks: [Range<Int>] = []
     var sealedBytes = 0
     var keptBytes = 0
 
-    /// A short run next to an element of another region is left, because tiny segments would soon reach their limit.
+    /// Selects `run`, unless it is short and next to another region's element. Tiny segments would soon exhaust the
+    /// limit on the number of segments.
     mutating func add(_ run: Run, rule: SealingRule) {
         if run.bordersOnOtherRegion, run.bytes < rule.segmentBytes / 64 {
             self.keptBytes += run.bytes

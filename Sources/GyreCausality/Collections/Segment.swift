@@ -6,7 +6,7 @@ package struct SegmentID: Hashable, Sendable {
     /// The bucket that contains all segments and their registries.
     package static let bucket = ByteBuffer(string: "gyre:list-segments")
 
-    /// The token of the list key that sealed the segment.
+    /// The token of the list key that created the segment.
     package let family: UInt64
     let number: UInt64
 
@@ -145,7 +145,7 @@ package struct SegmentSums: Sendable {
     package private(set) var (count, new) = (0, 0)
     /// The number of remaining elements in the segments, and their approximate size.
     package private(set) var (length, bytes) = (0, 0)
-    /// The bytes that the segment references occupy in the list's head.
+    /// The bytes that the segment references occupy in the list's own record.
     private(set) var headBytes = 0
 
     mutating func add(_ member: Collection.Member?, times factor: Int = 1) {

@@ -1,8 +1,8 @@
 package import GyreBase
 package import NIOCore
 
-/// A write is built in two steps. `prepare` uses the heads that were read. `Siblings.stored` then completes the write
-/// at the coordinator's storage, where its dot is known.
+/// A write is built in two steps. `prepare` uses the siblings (*heads*) that were read. `Siblings.stored` then
+/// completes the write in the coordinator's storage engine, where its dot is known.
 extension Heads {
     /// Adds to a put everything that it must carry forward from the heads that it supersedes. `date` is the put's write
     /// time. `birth` is the creation time if the put creates the key.
@@ -44,7 +44,7 @@ extension Heads {
             if isSet { counter.base = nil } else { (dates.born, dates.given) = (birth, isEnd ? given : given.next) }
         }
         if intent.has(.replays), let merged = Lifetime(metadata) {
-            // The writer has merged these heads with the version of another region.
+            // The writer has already merged these siblings with another region's version, so use its result.
             dates = merged
             counter = metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
         }
@@ -129,7 +129,7 @@ extension Siblings {
             if metadata.isEnding {
                 let isKnown = self.context.descends(from: context)
                 if isKnown, covered.allSatisfy(\.isEnded) { return nil }
-                // This owner has missed a write, which may have been a collection.
+                // This owner has missed a write, which may have been a collection, so record the writes seen.
                 if !isKnown { metadata = metadata.replacing([.seen], by: [(.seen, ByteBuffer())]) }
             }
             let heads = covered.count == self.versions.count ? all : Heads(covered, at: now)
@@ -160,7 +160,7 @@ extension Siblings {
         if metadata.isEnding {
             return Version(dot: put.dot, time: time, expiry: .ended, metadata: metadata, value: value)
         }
-        // Store hidden numbers in a journal. Readers that support neither then receive the value without both.
+        // Store hidden numbers in a journal, so that `withoutJournals` removes them for older readers.
         if intent?.has(.hasHidden) == true, metadata.appendsTo == nil { metadata = metadata.appending(to: .start) }
         let expiry =
             intent?.expiry.map { WallTime(milliseconds: $0) } ?? (intent?.has(.settles) == true ? nil : put.expiry)

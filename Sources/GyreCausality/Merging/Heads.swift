@@ -1,7 +1,7 @@
 package import GyreBase
 import NIOCore
 
-/// The siblings of a key in a bucket with `conflicts=lww`, evaluated at a given time by the merge rules
+/// The siblings (*heads*) of a key in a bucket with `conflicts=lww`, evaluated at a given time by the merge rules
 /// (docs/internals/causality.md#merging). Gets, listings, writes, flushes and restores all use this type.
 package struct Heads {
     struct Head {
@@ -41,11 +41,11 @@ package struct Heads {
     }
 
     private(set) var all: [Head]
-    /// The join of all tallies. The tallies of dead heads are emptied first.
+    /// The joined counters of all siblings. The increments of siblings that are not live count as removed.
     private(set) var counter = Counter()
     /// The winning collection type, or nil for a string.
     private(set) var kind: Collection.Kind?
-    /// The combined timestamps of the live heads, or nil if the key does not exist. `end` is their combined expiry.
+    /// The combined timestamps of the live siblings, or nil if the key does not exist. `end` is their combined expiry.
     private(set) var lifetime: Lifetime?
     private(set) var end = UInt64.max
 
@@ -85,8 +85,8 @@ package struct Heads {
         if self.counter.livingBase == nil, !self.counter.hasIncrements { self.lifetime = nil }
     }
 
-    /// Leaves out the versions that a delete marker has seen. A ballot pins such a version if the delete was coordinated
-    /// without a ballot, by a node that did not have the version yet.
+    /// Omits the versions that a delete marker has seen. A ballot can keep such a version in the record if the delete
+    /// was coordinated without a ballot, by a node that did not have the version yet.
     private static func withoutDeleted(_ versions: [Version]) -> [Version] {
         var remaining = versions
         for marker in versions where marker.metadata.isEnding {
@@ -98,8 +98,7 @@ package struct Heads {
         return remaining
     }
 
-    /// Applies merge rules 2 and 3: marks heads as dead if they precede the latest `SET` or differ in type from the
-    /// latest head.
+    /// Marks siblings as dead if they precede the latest `SET`, or differ in type from the latest live sibling.
     private mutating func endOutdated() {
         if let set = self.all.compactMap(\.counter.base).max(by: { $1.isLater(than: $0) }) {
             for index in self.all.indices where self.all[index].isEnded(by: set) { self.all[index].isLive = false }
@@ -145,7 +144,7 @@ package struct Heads {
     /// Whether the key is a single string that was never incremented.
     package var isPlain: Bool { self.all.count == 1 && self.kind == nil && !self.counter.hasIncrements }
 
-    /// The latest timestamp in any head. A new write must be later.
+    /// The latest timestamp in any sibling. A new write must be later.
     package var latest: HybridTime? {
         self.all.lazy.map { max($0.version.time, $0.lifetime.date, $0.lifetime.given, $0.counter.base?.time ?? .zero) }
             .max()
@@ -158,7 +157,7 @@ package struct Heads {
             || self.counter.livingBase.map { moment.isAfter($0.dot, $0.time) } ?? (lifetime.born <= moment.date)
     }
 
-    /// The one version that a reader sees. Only a reader that writes them back needs `hiddenNumbers`.
+    /// The merged version that a reader sees. Set `hiddenNumbers` only if the reader will write the collection back.
     func shown(hiddenNumbers: Bool = false) -> Version? {
         guard self.exists,
             let latest = self.all.filter(\.isLive).map(\.version).max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
@@ -187,7 +186,7 @@ package struct Heads {
             metadata: metadata, value: value)
     }
 
-    /// The join of all heads as collections of this kind, or nil if a live head cannot be decoded.
+    /// The join of all siblings as collections of this kind, or nil if a live sibling cannot be decoded.
     func collection(_ kind: Collection.Kind) -> Collection? {
         var joined: Collection?
         for head in self.all {

@@ -2,9 +2,9 @@ package import NIOCore
 
 /// Estimates how many different elements were added, in the string format of Redis
 /// (docs/internals/causality.md#merging). A join keeps the greater of each two registers, so it is commutative,
-/// associative and idempotent. Pure value.
+/// associative and idempotent.
 package struct HyperLogLog: Sendable {
-    /// Why a string cannot be read.
+    /// The error for a string that is not a valid HyperLogLog.
     package enum Flaw: Error { case otherString, damaged }
 
     private typealias Register = (index: Int, rank: UInt8)

@@ -14,7 +14,7 @@ package struct Intent: Equatable, Sendable {
         case setsLifetime = 4
         /// The put keeps the string that was read.
         case keepsValue = 8
-        /// The collection contains numbers. `hasHidden` means that it contains hidden numbers.
+        /// The collection has incremented members. `hasHidden` means that it has `HiddenNumbers`.
         case hasNumbers = 16
         case hasHidden = 32
         /// The expiry is not a TTL set by a client, and does not apply to siblings.
@@ -67,8 +67,8 @@ extension VersionMetadata {
     /// has.
     package var intent: Intent? { self.control(.intent).flatMap(Intent.init) }
 
-    /// Whether the put carries a tally that was read, which means that the reading node did not use the `lww` merge
-    /// rules.
+    /// Whether the put carries the `Counter` that its writer read, which means that the reading node did not use the
+    /// `lww` merge rules.
     package var carriesRead: Bool { self.control(.read) != nil }
 
     /// A copy with `intent` added.

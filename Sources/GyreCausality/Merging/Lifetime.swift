@@ -9,9 +9,9 @@ struct Lifetime {
     var born: HybridTime
     /// The TTL time: when the TTL was last set or cleared.
     var given: HybridTime
-    /// Whether the collection has any numbers, and whether it has hidden ones.
+    /// Whether the collection has incremented members, and whether it has `HiddenNumbers`.
     var (hasNumbers, hasHidden) = (false, false)
-    /// Whether the value is a HyperLogLog with additions. The tally then records each addition as an increment of 0.
+    /// Whether the value is a HyperLogLog with additions. Its `Counter` records each addition as an increment of 0.
     var isHyperLogLog = false
     /// Whether the collection has hidden numbers, and each journal entry lists those of the members that it changes.
     var listsHidden = false
@@ -60,13 +60,13 @@ extension WallTime {
 }
 
 extension Version {
-    /// Whether the version is a delete marker or is retired.
+    /// Whether the version is a delete marker, or expired long ago and was reduced to its `retired` form.
     package var isEnded: Bool { self.expiry == .ended }
 
-    /// Whether it is a plain put, whose writer has not read the key.
+    /// Whether this version is a plain put, whose writer has not read the key.
     package var isSet: Bool { !self.metadata.hasControls && self.collectionKind == nil }
 
-    /// Whether the collection may have numbers. A write that removes them must keep them as hidden numbers.
+    /// Whether the collection may have incremented members. A write that removes them must keep `HiddenNumbers`.
     package var mayHaveNumbers: Bool { Lifetime(self).hasNumbers }
 
     /// The original expiry of a retired version, and whether its value was dropped.
@@ -94,8 +94,8 @@ extension Siblings {
     /// and a write in between could supersede the sibling that hides the other.
     package var isDroppable: Bool { self.versions.count <= 1 && self.versions.allSatisfy(\.isEnded) }
 
-    /// Whether all timestamps are at least three seconds old. A locked write is backdated, but must still be later than
-    /// a `SET` that another owner has not dropped yet.
+    /// Whether all timestamps are at least three seconds old. A write under a lock gets a backdated timestamp, which
+    /// must still be later than any `SET` in this record that another owner has not dropped yet.
     package func hasRested(at now: WallTime) -> Bool {
         self.versions.allSatisfy { max($0.time, Lifetime($0).date).wall.milliseconds + 3_000 <= now.milliseconds }
     }

@@ -1,7 +1,7 @@
 package import NIOCore
 
 /// A large string in pages of equal size. Copies share their pages, so changing a copy duplicates only the pages that
-/// are written. Pure value.
+/// are written.
 package struct PagedString: Sendable {
     /// The size of each page.
     package static let pageBytes = 16 << 10

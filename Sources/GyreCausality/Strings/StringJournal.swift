@@ -1,16 +1,16 @@
 package import GyreBase
 package import NIOCore
 
-/// A string as far as its journal has been read (docs/internals/collections.md#large-strings).
+/// A string, as of the last journal entry that was read (docs/internals/collections.md#large-strings).
 ///
-/// The first entry is the whole string. Each further entry has the length after one write, and the byte ranges that the
-/// write changed. Pure value.
+/// The first entry is the whole string. Each further entry has the string's length after one write, and the byte ranges
+/// that the write changed.
 package struct StringJournal: Sendable {
-    /// Only a longer string is stored as a journal.
+    /// Only a string longer than this is stored as a journal.
     package static let thresholdBytes = 16 << 10
     /// The longest string. Entries that claim more are malformed, so raising it needs a new format.
     package static let bytesMax = 32 << 20
-    /// Keeps the journal of a short string from being rewritten all the time.
+    /// Extra journal length that is always allowed, so that a short journal is not rewritten constantly.
     private static let slackBytes = 16 << 10
 
     package private(set) var string: PagedString
