@@ -58,7 +58,7 @@ struct AdminRoutes: Sendable {
         }
     }
 
-    /// `/v1/explain/B/K`.
+    /// Serves `/v1/explain/BUCKET/KEY`, which returns the same JSON document as `gyre explain`.
     func explain(_ name: ObjectName) async throws(Refusal) -> Answer {
         let (bucket, key) = (JSONText.field("bucket", name.bucket), JSONText.field("key", name.key))
         do throws(GyreError) {
@@ -93,7 +93,8 @@ struct AdminRoutes: Sendable {
         if let node = try query.text("node") { options.node = node }
         if let partition = try query.integer("partition", in: Self.partitions) { options.partition = partition }
         if query.bytes("dry_run") != nil { options.isDry = try query.flag("dry_run") }
-        // Unknown parameters are ignored, so another spelling would otherwise start a real repair.
+        // Accept other spellings of the dry-run option. Unknown parameters are ignored, so they would otherwise start a
+        // real repair.
         for alias in ["dryrun", "dry-run", "dryRun"] where try query.flag(alias) { options.isDry = true }
         do throws(GyreError) {
             let progress = try await self.internalClient.startRepair(options)

@@ -28,7 +28,7 @@ struct PanelRoutes: Sendable {
     /// The longest time that an unresponsive node can delay a response.
     private static let timeout = Duration.seconds(3)
 
-    /// The key browser also uses this for its list of buckets.
+    /// The cached usage summary. The key browser also takes its list of buckets from it.
     let usage: Recent<UsageSummary>
     private let top: Recent<Answer>
     private let clients: Recent<Answer>
@@ -61,7 +61,7 @@ struct PanelRoutes: Sendable {
         }
     }
 
-    /// `GET /v1/usage` and the like.
+    /// Serves `GET /v1/PANEL`, such as `/v1/usage`, from the cache.
     func answer(_ panel: Panel) async throws(Refusal) -> Answer {
         switch panel {
         case .usage: Answer(confidential: try await self.usage.value().json)

@@ -7,7 +7,7 @@ actor Recent<Value: Sendable> {
     private let ageMax: Duration
     private let gather: @Sendable () async throws(GyreError) -> Value
     private var asking: Task<Result<Value, GyreError>, Never>?
-    /// When `asking` ended; nil while it runs.
+    /// The time at which the query in `asking` finished, or nil while it is running.
     private var ended: ContinuousClock.Instant?
 
     init(ageMax: Duration, _ gather: @escaping @Sendable () async throws(GyreError) -> Value) {

@@ -14,8 +14,8 @@ struct BrowserRoutes: Sendable {
     /// The default number of keys on a page.
     private static let pageKeys = 100
     private static let pageKeysMax = 1_000
-    /// This timeout is long because an interactive user waits longer than a program, and may open a key of the maximum
-    /// size.
+    /// The timeout for reading a key. It is long because an interactive user waits longer than a program, and may open
+    /// a key of the maximum size.
     private static let timeout = TimeSpan.seconds(10)
 
     let buckets: BucketRoutes

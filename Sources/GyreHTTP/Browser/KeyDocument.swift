@@ -6,7 +6,7 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// Describes the value of a key, of any type and size, in a JSON document of bounded length for display. Pure value.
+/// Describes the value of a key, of any type and size, in a JSON document of bounded length for display.
 struct KeyDocument {
     /// The approximate limit on the value bytes in a document. All siblings share this limit.
     static let shownBytesMax = 256 << 10
@@ -22,15 +22,16 @@ struct KeyDocument {
     let siblings: Siblings
     /// The position of the first member to show.
     let from: Int
-    /// Milliseconds since 1970.
+    /// The current time, in milliseconds since 1970.
     let now: UInt64
     /// Whether to disable the size limits, for programs that need the complete value.
     var isWhole = false
-    /// The members of the only sibling, if they are already decoded. That sibling may then be the tail of a journal.
+    /// The decoded collection, if the key has a single sibling that the caller has already decoded. That sibling may
+    /// then be the tail of a journal.
     var collection: Collection?
     /// The elements from `from` on, if `collection` is a long list.
     var longListElements: [ByteBuffer] = []
-    /// The value of the only sibling, if that is the journal of a string or a tail of one.
+    /// The decoded string, if the key has a single sibling that is a string's journal or the tail of such a journal.
     var string: PagedString?
 
     private func limit(_ usual: Int) -> Int { self.isWhole ? 1 << 50 : usual }
@@ -112,7 +113,8 @@ struct KeyDocument {
                 shown.append(.object(self.member(member.key, member.value, of: all, &texts)))
             }
         } else {
-            // Positions count only the fields that have not expired, so they can only be found by walking.
+            // Positions count only unexpired fields, so the start of the page must be found by iterating from the first
+            // field.
             var skipped = 0
             all.forEach(at: self.now) { key, value in
                 guard skipped == self.from else {

@@ -12,7 +12,7 @@ final class AsyncSemaphore: Sendable {
 
     init(count: Int) { self.state = Mutex(State(free: count)) }
 
-    /// The caller must call `signal` afterward, also if its task was canceled.
+    /// Waits until the task may proceed. The caller must call `signal` afterward, even if its task was canceled.
     func wait() async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let mayProceed = self.state.withLock { state in

@@ -7,7 +7,7 @@ import Synchronization
 
 /// The JSON fields of one change. They count in the memory budgets until the last reader has dropped them. Sendable.
 final class EncodedChange: Sendable {
-    /// Counts bytes in the budgets for as long as it exists.
+    /// A number of bytes that counts in the memory budgets until this object is deinitialized.
     private final class Charge: Sendable {
         private let budgets: [MemoryBudget]
         private let bytes = Atomic<Int>(0)

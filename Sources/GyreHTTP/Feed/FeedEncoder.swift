@@ -17,7 +17,8 @@ final class FeedEncoder: Sendable {
     private struct Identity: Hashable {
         let name: ObjectName
         let recordHash: UInt64
-        /// When the record was read, if it can have TTLs. They are encoded as the time that remains.
+        /// The second in which the record was read, or nil if it cannot have TTLs. TTLs are encoded as the remaining
+        /// time, so the JSON depends on this value.
         let second: UInt64?
 
         init(_ change: KeyChange) {
@@ -34,7 +35,8 @@ final class FeedEncoder: Sendable {
 
     /// A larger record is encoded on `queue`, and only once for all readers that have it at the same time.
     private static let inlineBytesMax = 4 << 10
-    /// One read may be in flight for every this many bytes of `--memory`. This is half the size of the largest value.
+    /// Limits concurrent reads: one is allowed for each `bytesPerRead` of `--memory`. This is half the size of the
+    /// largest value.
     private static let bytesPerRead = 16 << 20
     /// How long a read waits for room before it fails as overloaded.
     private static let waitMax = Duration.seconds(30)
@@ -101,8 +103,8 @@ final class FeedEncoder: Sendable {
         }
     }
 
-    /// Read-ahead may use only half of the budget. While at most half is in use, any other read is admitted regardless
-    /// of its size.
+    /// Whether the `events` budget admits a record of this size. Read-ahead may use only half of the budget. While at
+    /// most half is in use, any other read is admitted regardless of its size.
     private func hasRoom(for bytes: Int, isAhead: Bool) -> Bool {
         let used = self.events.used
         if isAhead { return used + bytes <= self.events.most / 2 }

@@ -9,7 +9,7 @@ struct FeedEventWriter {
 
     init(_ channel: any Channel) { self.writer = PacedWriter(channel) }
 
-    /// Writes the same document as `FeedEvent.json`, whose fields other readers may share.
+    /// Writes one event. The output equals `FeedEvent.json`, but reuses the encoded fields that readers share.
     mutating func write(_ event: FeedFollower<EncodedChange>.Event, to out: inout any ResponseBodyWriter) async throws {
         // Keep the event alive, because its fields count in the memory budget only while it exists.
         defer { withExtendedLifetime(event) {} }

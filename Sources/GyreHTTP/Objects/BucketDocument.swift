@@ -5,7 +5,7 @@ import NIOCore
 
 /// Converts bucket properties to and from Riak's JSON format.
 enum BucketDocument {
-    /// `{"props":{…}}` of one bucket.
+    /// Returns a bucket's properties as `{"props":{…}}`.
     static func text(_ record: BucketRecord, _ report: BucketReport) -> JSONText {
         let properties = record.properties
         func size(_ size: QuorumSize, _ standard: UInt8) -> JSONText {
@@ -74,7 +74,8 @@ enum BucketDocument {
         let replicas = Int(report.replicas)
         guard let least = minimum.resolved(replicas: replicas), var properties = report.buckets.first?.properties
         else { return }
-        // A client that edits `w` in the document that it has read sends the default of `dw` back with it.
+        // A client that reads the properties, edits `w` and writes them back also sends the default `dw`. Ignore that
+        // value, so that it does not undo the edit.
         if isSentBack, !includingReads, minimum == .count(report.writes),
             changes.contains(where: { if case .writes = $0 { true } else { false } })
         {

@@ -113,7 +113,7 @@ struct BucketRoutes: Sendable {
         return names
     }
 
-    /// This timeout is long because one page may have to scan many keys of other buckets.
+    /// The timeout for one page of a listing. It is long because the node may have to scan many keys of other buckets.
     private var listTimeout: TimeSpan { .seconds(10) }
 
     private static func escapes(_ query: Query) throws(Refusal) -> Bool {

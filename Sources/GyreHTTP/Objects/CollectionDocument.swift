@@ -4,7 +4,7 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// Parses a Riak client's JSON update of a set or a map. Pure value.
+/// Parses a Riak client's JSON update of a set or a map.
 struct CollectionDocument {
     /// The whole document, or the part of it that updates one field.
     private struct Document {
@@ -95,7 +95,7 @@ struct CollectionDocument {
         self.change.edits.append(make(ByteBuffer(string: name)))
     }
 
-    /// Adds a member without a value. In a map it is a field of the hash.
+    /// Adds a member to a set. If the set is part of a map, the member becomes a hash field with an empty value.
     private mutating func add(_ name: String) throws(Refusal) {
         let isSet = self.type == .sets
         try self.note(name) { isSet ? .add($0) : .put(field: $0, value: ByteBuffer()) }

@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import HTTPTypes
 
-/// Parses and evaluates the preconditions of a request (RFC 9110 §13). Pure value.
+/// Parses and evaluates the preconditions of a request (RFC 9110 §13).
 struct Conditions {
     /// The result of evaluating the preconditions.
     enum Verdict {
@@ -16,9 +16,9 @@ struct Conditions {
 
     let ifMatch: TagCondition?
     let ifNoneMatch: TagCondition?
-    /// Seconds since 1970.
+    /// The date in `If-Modified-Since`, in seconds since 1970.
     private let ifModifiedSince: UInt64?
-    /// Seconds since 1970.
+    /// The date in `If-Unmodified-Since`, in seconds since 1970.
     private let ifUnmodifiedSince: UInt64?
     /// The context in `X-Riak-If-Not-Modified`, which applies only to writes.
     private let ifNotModified: VersionVector?
@@ -54,7 +54,8 @@ struct Conditions {
     func checkWrite(over siblings: Siblings, at now: WallTime) throws(Refusal) {
         guard self.verdict(on: siblings.versions, at: now) == .pass else { throw .precondition }
         guard let context = self.ifNotModified else { return }
-        // In a bucket that keeps siblings, a delete does not change the context.
+        // Also check that the key still has a value, because a delete does not change the context in a bucket that
+        // keeps siblings.
         guard context == siblings.context, !siblings.versions.isEmpty else { throw .modified }
     }
 

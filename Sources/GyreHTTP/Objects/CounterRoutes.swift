@@ -23,8 +23,9 @@ extension ObjectRoutes {
         let outcome = try await self.apply(.increment(by: try Self.change(in: body)), to: request, takesLock: false)
         guard case .incremented(let sum) = outcome else { throw Self.unexpectedResponse }
         guard request.returnsBody else { return Answer(.noContent) }
-        // The increment is stored. Reporting a failure from here on would make the client add it again.
-        // The sum of a strict key was computed under its lock, and a later value belongs to another client.
+        // The increment is already stored, so a failure must not be reported: the client would add it again. For a
+        // strict key, return `sum`, which was computed under the lock. Another read could include later increments of
+        // other clients.
         guard let bucket = try? await self.bucket(of: request), !bucket.isConfiguredStrict else {
             return Self.document(sum)
         }

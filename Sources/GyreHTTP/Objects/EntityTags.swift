@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import NIOCore
 
-/// The entity tags of a key's versions, without quotes. All tags are strong. Pure value.
+/// The entity tags of a key's versions, without quotes. All tags are strong.
 ///
 /// The tag of a single version is its vtag, `node-counter`. This is the dot of the put that wrote it, so it is unique
 /// within the key. A set of siblings has a different tag for each representation, so that a cache never confuses them.
@@ -31,7 +31,7 @@ struct EntityTags {
     static func tag(of version: Version) -> String { "\(version.dot.node)-\(version.dot.counter)" }
 }
 
-/// The value of `If-Match` or `If-None-Match` (RFC 9110 §13.1). Pure value.
+/// The value of `If-Match` or `If-None-Match` (RFC 9110 §13.1).
 enum TagCondition: Equatable {
     /// `*`: anything that exists.
     case any

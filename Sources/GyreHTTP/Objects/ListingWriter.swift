@@ -1,8 +1,7 @@
 import GyreReports
 import NIOCore
 
-/// Encodes a listing as JSON page by page, either as a single `{"keys":[…]}` document or as one document per page. Pure
-/// value.
+/// Encodes a listing as JSON page by page, either as a single `{"keys":[…]}` document or as one document per page.
 struct ListingWriter: Sendable {
     /// The number of bucket names that are remembered to suppress duplicates. Beyond this limit, a name may be
     /// repeated.

@@ -24,7 +24,7 @@ enum MapField: String, CaseIterable {
     }
 }
 
-/// Presents a hash as a Riak map. Pure value.
+/// Presents a hash as a Riak map.
 struct MapValue {
     private var plain: [(String, JSONText)] = []
     /// Keyed by the bytes of the name, because Swift strings with different bytes can compare equal.

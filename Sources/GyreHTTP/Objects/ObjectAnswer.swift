@@ -35,7 +35,7 @@ extension HTTPField {
 }
 
 /// Builds the HTTP response for a key's values. A single value is the body, and siblings are a list or a multipart
-/// body. Any number of values can also be returned as JSON. Pure.
+/// body. Any number of values can also be returned as JSON.
 struct ObjectAnswer {
     let name: ObjectName
     let siblings: Siblings
@@ -75,7 +75,8 @@ struct ObjectAnswer {
         return others.allSatisfy { MediaChoice.prefers(SiblingsDocument.mediaType, to: $0, accept) }
     }
 
-    /// Whether the document would have the internal encoding of a collection, which a client might merge and write back.
+    /// Whether the JSON document would expose a collection's internal encoding, which a client might merge and write
+    /// back.
     var hasWrongType: Bool { self.wantsDocument && self.versions.contains { $0.collectionKind != nil } }
 
     /// The entity tag of the response, without quotes. Nil if there are no versions.
@@ -161,7 +162,8 @@ struct ObjectAnswer {
     /// permissions of the user who opens it.
     private func addPolicy(to fields: inout HTTPFields) {
         fields[.vary] = "Accept"
-        // The context and the TTLs in the document can change while its entity tag stays the same.
+        // The JSON document must not be cached, because its context and TTLs can change while its entity tag stays the
+        // same.
         fields[.cacheControl] = self.wantsDocument ? "no-store" : "no-cache"
         fields[.contentSecurityPolicy] = "sandbox allow-scripts"
         fields[.xContentTypeOptions] = "nosniff"

@@ -5,7 +5,7 @@ import GyreMessages
 import HTTPTypes
 import NIOCore
 
-/// A parsed and validated request for one key. Pure value.
+/// A parsed and validated request for one key.
 struct ObjectRequest {
     let name: ObjectName
     var reads: QuorumSize

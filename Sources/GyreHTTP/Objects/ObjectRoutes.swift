@@ -112,7 +112,7 @@ struct ObjectRoutes: Sendable {
         let id = self.local.makeRequestID()
         let readsFirst = seen == nil || request.conditions.bindWrites
         defer { if readsFirst { self.local.release(id) } }
-        // A delete with a context cannot remove what is written after this check, so it needs no lock.
+        // A delete with a context cannot remove values written after this type check, so the check needs no lock.
         if !readsFirst, let type { try type.check(try await self.readKey(request)) }
         if readsFirst {
             let response = try await self.look(
@@ -165,7 +165,8 @@ struct ObjectRoutes: Sendable {
     func get(_ request: ObjectRequest) async throws(Refusal) -> ClientResponse {
         let response = try await self.look(request, request.reads)
         guard case .notFound = response, let reads = request.absentReads else { return response }
-        // A fallback node knows nothing about earlier writes, and a small cluster has fewer than N owners.
+        // Require a majority of the key's actual owners. A fallback node knows nothing about earlier writes, and a
+        // small cluster has fewer than N owners.
         guard case .location(let location) = try await self.ask(.admin(.locate(request.name)), request.timeout) else {
             throw Refusal(.unexpectedResponse)
         }
@@ -176,7 +177,8 @@ struct ObjectRoutes: Sendable {
         return try await self.look(wider, wider.primaryReads)
     }
 
-    /// Reads the key once. With `lock`, it stays locked until the write with that ID ends or the lock is released.
+    /// Reads the key once. If `lock` is given, the key stays locked until the write with that ID ends or the lock is
+    /// released.
     private func look(
         _ request: ObjectRequest, _ reads: QuorumSize, lock: RequestID? = nil, headOnly: Bool = false
     ) async throws(Refusal) -> ClientResponse {

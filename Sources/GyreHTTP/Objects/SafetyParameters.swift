@@ -1,7 +1,7 @@
 import GyreClient
 import GyreMessages
 
-/// Riak's query parameters that make a request safer than its R, W, PR and PW do. They never lower a quorum. Pure value.
+/// Riak's query parameters that make a request safer than its R, W, PR and PW do. They never lower a quorum.
 struct SafetyParameters {
     /// Whether the write must be synced to disk before it is acknowledged.
     let requiresSync: Bool
@@ -26,7 +26,7 @@ struct SafetyParameters {
     /// Whether `raiseQuorums` can have an effect.
     var affectQuorums: Bool { !self.leastWrites.isEmpty || !self.allowsFallbacks }
 
-    /// Raises the quorums of a request. The node refuses any that then exceeds N.
+    /// Raises the quorums of a request to the minimums in these parameters. The node refuses a quorum that exceeds N.
     func raiseQuorums(of request: inout ObjectRequest, in bucket: Bucket) {
         func count(_ size: QuorumSize, or standard: Int) -> Int { size.resolved(replicas: bucket.replicas) ?? standard }
         func raise(_ size: inout QuorumSize, standard: Int, to minimums: [QuorumSize]) {

@@ -4,16 +4,18 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// All siblings of a key and their causal context as one JSON document. Pure value.
+/// All siblings of a key and their causal context as one JSON document.
 ///
 /// Escaping can make a value six times as long, so the document is encoded one piece at a time while it is sent.
 struct SiblingsDocument: PiecewiseBody {
     static let mediaType = "application/vnd.gyre.siblings+json"
 
-    /// A multiple of three, so that the Base64 of consecutive slices can be concatenated.
+    /// The maximum size of a slice of a value. It is a multiple of three, so that the Base64 encodings of consecutive
+    /// slices can be concatenated.
     private static let sliceBytes = 48 << 10
 
-    /// Slices are views, because NIO copies a `ByteBuffer` slice that begins more than 16 MiB into its storage.
+    /// A part of the document. Slices of values are `ByteBufferView`s, because NIO copies a `ByteBuffer` slice that
+    /// begins more than 16 MiB into its storage.
     private enum Piece {
         case punctuation(String)
         /// The fields of a sibling other than its value.

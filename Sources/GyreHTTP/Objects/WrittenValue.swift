@@ -3,7 +3,7 @@ import GyreCausality
 import GyreClient
 import GyreMessages
 
-/// What a read would show immediately after a locked put of a strict key. Pure value.
+/// Predicts the result of reading a strict key immediately after a locked put.
 ///
 /// The lock ends with the put, so a real read could return the value and the context of another client's write.
 struct WrittenValue {
@@ -25,8 +25,8 @@ struct WrittenValue {
         self.expiry = timeToLive.map { WallTime(milliseconds: now.milliseconds + min($0, .max - now.milliseconds)) }
     }
 
-    /// The key after the put has returned `written`. Nil if that context does not identify the new version, which can
-    /// happen if the client has sent an outdated context.
+    /// Returns the key's siblings after the put, given the context `written` that the put returned. Returns nil if that
+    /// context does not identify the new version, which can happen if the client sent an outdated context.
     func siblings(after written: VersionVector) -> Siblings? {
         let dots = written.entries.filter { !self.readContext.covers($0) }
         guard dots.count == 1 else { return nil }

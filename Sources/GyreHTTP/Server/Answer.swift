@@ -5,7 +5,7 @@ import HTTPTypes
 import HummingbirdCore
 import NIOCore
 
-/// An HTTP response: status, headers and body. Pure value.
+/// An HTTP response: status, headers and body.
 struct Answer: Sendable {
     var status: HTTPResponse.Status
     /// The headers, except `Content-Length`.
@@ -28,7 +28,8 @@ struct Answer: Sendable {
         self.body = ByteBuffer(string: text)
     }
 
-    /// A small body is encoded at once, so that the response has a `Content-Length`.
+    /// Creates a response that is encoded while it is sent. A small body is encoded at once instead, so that the
+    /// response has a `Content-Length`.
     init(_ status: HTTPResponse.Status, _ type: String, pieces: some PiecewiseBody) {
         self.status = status
         self.fields[.contentType] = type
@@ -127,7 +128,7 @@ struct Refusal: Error {
         }
     }
 
-    /// RFC 4918 §11.5.
+    /// The status for a full disk (RFC 4918 §11.5).
     private static let insufficientStorage = HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage")
 
     private static func status(of error: GyreError) -> HTTPResponse.Status {

@@ -116,13 +116,14 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundIn = HTTPResponsePart
     typealias OutboundOut = HTTPResponsePart
 
-    /// How long a connection above the limit may take to send the head of a health probe.
+    /// How long a connection that exceeds the connection limit may take to send the headers of a health probe.
     private static let probeTime = TimeAmount.seconds(2)
 
     private enum Standing {
         /// Within the limit of connections.
         case admitted
-        /// Over the limit. A full listener is still healthy, so the first request is served if it is a health probe.
+        /// Over the limit. The node is still healthy, so the connection's first request is served if it is a health
+        /// probe.
         case excess
         /// Over the limit, and receiving a health probe.
         case probing
@@ -228,7 +229,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             // The last request was answered before it had fully arrived, so do not wait for the rest of it.
             if self.arrival != nil, self.unanswered == 0 { self.closeSoon(context) }
             if self.standing == .finished {
-                // The response to a probe ends its connection.
+                // This connection exceeds the limit, so close it once the response to its health probe is written.
                 let written = promise ?? context.eventLoop.makePromise()
                 written.futureResult.whenComplete { [channel = context.channel] _ in channel.close(promise: nil) }
                 return context.write(data, promise: written)

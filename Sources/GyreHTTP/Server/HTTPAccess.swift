@@ -75,7 +75,8 @@ struct HTTPAccess: Sendable {
     private func requester(_ request: Request, _ channel: any Channel) async throws(Refusal) -> Requester {
         guard let header = request.headers[.authorization] else { return self.gate.certified(channel, self.server.tls) }
         guard let (user, secret) = Self.credentials(header) else {
-            // A proxy may add a header of its own, which does no harm while logins are optional.
+            // If access control is off, ignore an unsupported `Authorization` header, because a proxy may have added
+            // it.
             if self.server.access.mode == .off { return self.gate.certified(channel, self.server.tls) }
             throw Self.unauthorized("the Authorization header must use the Basic scheme, with a user name and password")
         }
@@ -93,7 +94,8 @@ struct HTTPAccess: Sendable {
             throw Refusal(Failure.overloaded)
         case .wrong:
             word = "wrong"
-            // While logins are optional, a name that is not a user's is ignored. A wrong secret must not lift the rules of a user.
+            // While logins are optional, an unknown user name is ignored. A wrong secret for an existing user is still
+            // refused, because the client would otherwise escape that user's restrictions.
             let claimed = self.server.access.loggedName(user).map(Requester.user) ?? .unknown
             if self.server.access.mode(for: claimed) != .on { return self.gate.certified(channel, self.server.tls) }
             throw Self.unauthorized("authentication failed: wrong user name or password, or the user is disabled")
@@ -146,7 +148,7 @@ struct HTTPAccess: Sendable {
     private static func address(_ channel: any Channel) -> String { channel.remoteAddress?.text ?? "unknown" }
 }
 
-/// Describes an HTTP request for authorization and auditing. Pure value.
+/// Describes an HTTP request for authorization and auditing.
 struct HTTPUse: Equatable {
     /// The permission that the request requires.
     let need: AccessNeed

@@ -24,8 +24,8 @@ package struct HTTPLimits: Sendable {
     package var idleTimeout = TimeSpan.seconds(60)
     /// How long a connection stays open after an early response, so that the client can read it.
     package var lingerTimeout = TimeSpan.seconds(5)
-    /// How long a shutdown waits for requests and responses in flight before it closes all connections and the node
-    /// stops. The whole shutdown stays within its five seconds, unless the node's earlier steps use them up.
+    /// How long a shutdown waits for requests and responses in flight before it closes all connections and stops the
+    /// node. With this value, the whole shutdown fits in five seconds, unless its earlier steps are slow.
     package var drainTimeout = TimeSpan.seconds(3)
 
     package init() {}

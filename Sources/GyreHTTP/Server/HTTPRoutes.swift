@@ -80,7 +80,7 @@ struct HTTPRoutes: Sendable {
         defer { self.memory.give(bytes) }
         if let pieces = answer.pieces {
             answer.stream = { out in try await pieces.send(to: &out, over: channel) }
-            // Without a length of its own, the response to a `HEAD` would be given the length 0.
+            // Set the length explicitly, because the response to `HEAD` has no body and would otherwise report 0.
             if request.method == .head { answer.fields[.contentLength] = String(await pieces.encodedBytes()) }
         }
         let index = answer.status.code / 100 - 2

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import NIOCore
 
-/// A value in an untrusted JSON document. Pure value.
+/// A value in an untrusted JSON document.
 enum JSONInput: Decodable, Equatable {
     case null
     case bool(Bool)
@@ -29,7 +29,7 @@ enum JSONInput: Decodable, Equatable {
     }
 }
 
-/// The top level of an untrusted JSON object. Pure value.
+/// The top level of an untrusted JSON object.
 ///
 /// Each type that is tried and does not match makes the decoder throw an error, whose cost grows with the nesting
 /// depth. Nested values are therefore not decoded, and an object with too many fields is rejected before its values are

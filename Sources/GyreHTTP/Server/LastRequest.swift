@@ -50,7 +50,7 @@ final class LastRequest: ChannelDuplexHandler, RemovableChannelHandler {
             head.headers.replaceOrAdd(name: "connection", value: "close")
             context.write(self.wrapOutboundOut(.head(head)), promise: promise)
         case .end:
-            // A refusal may go out without a request.
+            // The count may already be zero, because an error response can be sent before any request has arrived.
             self.unanswered = max(0, self.unanswered - 1)
             self.answersBeforeOld = self.answersBeforeOld.map { $0 - 1 }
             context.write(data, promise: promise)

@@ -7,7 +7,7 @@ struct PacedWriter {
     static let chunkBytes = 64 << 10
 
     private let channel: any Channel
-    /// The bytes written since the channel's loop last caught up.
+    /// The number of bytes written since `send` last waited for the channel's event loop.
     private var unseenBytes = 0
 
     init(_ channel: any Channel) { self.channel = channel }
@@ -16,8 +16,8 @@ struct PacedWriter {
         try await out.write(buffer)
         self.unseenBytes += buffer.readableBytes
         guard self.unseenBytes >= Self.chunkBytes else { return }
-        // A write waits for a slow client only if the channel has seen the earlier writes. Waiting for the channel's
-        // loop also lets other requests use this thread.
+        // Wait until the event loop has processed the earlier writes, because only then does a slow client block the
+        // next write. Waiting also lets other requests use this thread.
         try await self.channel.eventLoop.submit {}.get()
         self.unseenBytes = 0
     }

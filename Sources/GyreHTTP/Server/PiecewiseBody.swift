@@ -3,7 +3,7 @@ import NIOCore
 
 /// A response body that is encoded while it is sent, so that it is never in memory as a whole.
 protocol PiecewiseBody: Sendable {
-    /// The size of the data that it is encoded from, which stays in memory until the response has been sent.
+    /// The size of the body's source data, which stays in memory until the response has been sent.
     var retainedBytes: Int { get }
     var pieceCount: Int { get }
     /// Appends one piece, which has a bounded size.

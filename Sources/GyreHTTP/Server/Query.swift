@@ -3,7 +3,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The parameters in the query string of a URL. Pure value.
+/// The parameters in the query string of a URL.
 struct Query {
     /// The maximum number of parameters. A query with more is refused.
     static let itemsMax = 64

@@ -3,7 +3,7 @@ import GyreMessages
 import HTTPTypes
 import NIOCore
 
-/// The resource that a URL path refers to. Pure value.
+/// The resource that a URL path refers to.
 enum Route: Equatable {
     /// `/buckets/B/keys/K`.
     case object(ObjectName)
@@ -34,7 +34,7 @@ enum Route: Equatable {
     case keyDocument(ObjectName)
     /// `/v1/changes`, for all buckets or, with `?bucket=B`, for one.
     case changes(BucketName?)
-    /// `/v1/usage` and the like.
+    /// A `Panel` of the status page, such as `/v1/usage`.
     case panel(Panel)
     /// `/v1/repair/ID`.
     case repairProgress(String)
@@ -115,7 +115,7 @@ enum Route: Equatable {
         }
     }
 
-    /// `/v1/WORD`.
+    /// Parses a path of the form `/v1/WORD`.
     private static func nativeRoute(_ word: Substring, _ query: Query) throws(Refusal) -> Route {
         let (bucket, key) = (query.bytes("bucket") ?? ByteBuffer(), query.bytes("key") ?? ByteBuffer())
         var route = Panel(rawValue: String(word)).map(Route.panel)
