@@ -28,8 +28,8 @@ package struct AuditReport: Hashable, Sendable {
     package internal(set) var events: ClosedRange<UInt64>?
     /// The number of complete lines.
     package internal(set) var lines = 0
-    /// The hash of the last line. No later line protects that line yet, but an operator can do so by storing this hash
-    /// elsewhere.
+    /// The hash of the last line. No later line records it, so an operator must store it elsewhere to detect changes to
+    /// that line.
     package internal(set) var lastHash = AuditLink.start.hash
     /// The first `findingsMax` findings, in log order.
     package internal(set) var findings: [Finding] = []
@@ -77,7 +77,7 @@ extension AuditLog {
     }
 }
 
-/// The state of the verification after the lines read so far. Pure value.
+/// The state of the verification after the lines read so far.
 private struct AuditChain {
     private(set) var report = AuditReport()
     private var last: AuditLink?
@@ -100,7 +100,7 @@ private struct AuditChain {
         } else if link.sequence > expected {
             self.noteGap(expected...link.sequence - 1, file, number)
         } else {
-            // This line records the hash that the previous line originally had.
+            // The previous line was modified: its hash differs from the hash that this line records for it.
             self.report.add(.changed(expected - 1), self.lastPlace.file, self.lastPlace.line)
         }
         self.broken = []

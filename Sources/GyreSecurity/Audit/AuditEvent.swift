@@ -1,4 +1,4 @@
-/// An action that a client performed or attempted. Pure value.
+/// An action that a client performed or attempted.
 ///
 /// An event never contains a value or a secret. `operation` is the name of a command, without its arguments.
 package struct AuditEvent: Hashable, Sendable {

@@ -2,7 +2,7 @@ import Crypto
 import GyreBase
 import GyreSystem
 
-/// A position in the hash chain: the sequence number and the hash of a line. Pure value.
+/// A position in the hash chain: the sequence number and the hash of a line.
 struct AuditLink: Hashable, Sendable {
     /// The position before the first line.
     static let start = AuditLink(sequence: 0, hash: String(repeating: "0", count: 64))

@@ -62,8 +62,8 @@ package final class AuditLog: Sendable {
         var figures = AuditFigures()
     }
 
-    /// Space beyond `waitingBytesMax` that is reserved for commands, so that read and write events cannot crowd them
-    /// out.
+    /// Queue space beyond `waitingBytesMax` that is reserved for administrative commands, so that read and write events
+    /// cannot crowd them out.
     private static let reservedBytes = 1 << 20
 
     /// Whether keys are logged. If not, callers need not copy keys into events.

@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// Client-supplied bytes, sanitized for the audit log. Pure value.
+/// Client-supplied bytes, sanitized for the audit log.
 ///
 /// Invalid UTF-8 bytes become `\xHH`, and a backslash is doubled, so that different names never look the same. Long
 /// text is truncated and ends with `…`, so that a client cannot push other events out of the log with a few long names.

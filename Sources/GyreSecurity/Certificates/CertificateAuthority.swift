@@ -5,8 +5,7 @@ import GyreSystem
 import SwiftASN1
 import X509
 
-/// The CA that signs the certificates of one cluster's nodes and users. Pure value, except that it generates random
-/// keys.
+/// The CA that signs the certificates of one cluster's nodes and users.
 struct CertificateAuthority {
     /// Certificates are backdated, so that they are immediately valid on machines whose clocks are behind.
     private static let backdatedMinutes = 5

@@ -4,7 +4,7 @@ import GyreSystem
 import SwiftASN1
 import X509
 
-/// The contents of the certificate, key and CA files, and their validation. Pure value.
+/// The contents of the certificate, key and CA files, and their validation.
 struct CertificateBytes {
     let files: CertificateFiles
     let certificate: [UInt8]

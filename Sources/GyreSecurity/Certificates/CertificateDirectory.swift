@@ -32,7 +32,7 @@ package struct MadeCertificate: Sendable {
 }
 
 /// The directory in which an operator creates a cluster's certificates. It contains `ca.pem` and `ca-key.pem`, and
-/// `NAME.pem` and `NAME-key.pem` for each node and user. The methods block on disk I/O. Pure value.
+/// `NAME.pem` and `NAME-key.pem` for each node and user. The methods block on disk I/O.
 package struct CertificateDirectory: Sendable {
     /// The default validity period of a CA.
     package static let authorityDays = 3_650

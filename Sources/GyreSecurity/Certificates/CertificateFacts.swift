@@ -24,7 +24,7 @@ extension CertifiedName {
     }
 }
 
-/// A summary of a certificate, for display and metrics. Pure value.
+/// A summary of a certificate, for display and metrics.
 package struct CertificateFacts: Hashable, Sendable {
     /// The node or user. Nil if the certificate has no Gyre identity.
     package let name: CertifiedName?

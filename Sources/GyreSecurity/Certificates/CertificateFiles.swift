@@ -32,7 +32,7 @@ package struct LoadedCertificate: Sendable {
     }
 }
 
-/// The three files that define the identity of a server or client and the CAs that it trusts. Pure value.
+/// The three files that define the identity of a server or client and the CAs that it trusts.
 ///
 /// Loading reads and validates them together. The result contains the bytes, so that callers never reread a file that
 /// may have changed. Loading blocks on disk I/O, so it must not run on an event loop.

@@ -1,9 +1,9 @@
 package import GyreBase
 import X509
 
-/// Which of a certificate and its CAs must be renewed first, and when. Pure value.
+/// The next renewal that is due, either of a certificate or of one of its CAs.
 package struct CertificateRenewal: Hashable, Sendable {
-    /// The longest notice, in milliseconds: 14 days.
+    /// The earliest that a renewal becomes due before expiry: 14 days, in milliseconds.
     private static let noticeMost: UInt64 = 14 * 86_400_000
 
     /// The time from which the renewal needs an operator's attention.

@@ -1,4 +1,4 @@
-/// The identity in a Gyre certificate's URI name: `gyre://CLUSTER/node/NAME` or `gyre://CLUSTER/user/NAME`. Pure value.
+/// The identity in a Gyre certificate's URI name: `gyre://CLUSTER/node/NAME` or `gyre://CLUSTER/user/NAME`.
 package struct CertifiedName: Hashable, Sendable, CustomStringConvertible {
     /// What the certificate is for.
     package enum Role: String, Hashable, Sendable {

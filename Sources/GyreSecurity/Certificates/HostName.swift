@@ -2,7 +2,7 @@ import Glibc
 import SwiftASN1
 import X509
 
-/// A host in a certificate: a DNS name or an IP address. Pure value.
+/// A host in a certificate: a DNS name or an IP address.
 struct HostName: Hashable {
     /// The names included in every node certificate, for clients on the same machine.
     static let localMachine = ["localhost", "127.0.0.1", "::1"]

@@ -23,8 +23,8 @@ package final class PasswordChecker: Sendable {
         case busy
     }
 
-    /// An HMAC under a random per-process key, so that the cache is not a list of plain, fast hashes from which
-    /// passwords could be guessed.
+    /// The cache key of a password. It is an HMAC under a random per-process key, so that the cache does not contain
+    /// fast hashes from which passwords could be guessed.
     private typealias Fingerprint = HMAC<SHA256>.MAC
     private typealias Answer = @Sendable (Verdict) -> Void
 

@@ -1,5 +1,4 @@
-/// The format of generated secrets: `gyre_` followed by 32 random bytes in hexadecimal. Pure, except for the
-/// randomness.
+/// The format of generated secrets: `gyre_` followed by 32 random bytes in hexadecimal.
 ///
 /// The format needs no escaping in a shell, a URL, an HTTP header or a Redis client. A double click selects the whole
 /// secret, and secret scanners can recognize it. Users do not choose passwords of this form, so the format alone shows

@@ -26,8 +26,8 @@ package enum SecretLimits {
     static let logCost: UInt8 = 15
     static let blockSize: UInt8 = 8
     static let parallelism: UInt8 = 3
-    /// The maximum memory that a received record may require. Every version allows this much, so a larger value
-    /// indicates an attack or corruption.
+    /// The maximum memory that checking a received password hash may require. Every version of Gyre allows this much,
+    /// so a larger value indicates an attack or corruption.
     static let memoryMax = 64 << 20
     /// The maximum of N · r · p, which determines the running time.
     static let workMax = 1 << 20
@@ -74,7 +74,8 @@ extension StoredSecret {
         }
     }
 
-    /// Returns nil if the parameters exceed `SecretLimits`, because such a hash could stall the node.
+    /// Hashes a password. Returns nil if the parameters exceed `SecretLimits`, because hashing could then stall the
+    /// node.
     private static func scrypt(
         _ password: [UInt8], _ salt: ByteBuffer, _ logCost: UInt8, _ blockSize: UInt8, _ parallelism: UInt8
     ) -> [UInt8]? {
