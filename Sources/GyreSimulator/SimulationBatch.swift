@@ -1,6 +1,6 @@
 package import GyreNode
 
-/// The combined results of several runs, independent of their order. Pure value; not shared between threads.
+/// The combined results of several runs, independent of their order.
 ///
 /// Runs share no state, so a caller can run seeds on one thread per core and add the results here.
 package struct SimulationBatch: Sendable {

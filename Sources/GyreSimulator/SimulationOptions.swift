@@ -44,14 +44,14 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     /// The link and machine faults that do not change the cluster's configuration, in a fixed order.
     package static let ofMachines: [FaultClass] = [.network, .crash, .power, .clock, .disk]
 
-    /// The families that make one machine sick for a while, in a fixed order.
+    /// The families that cause a `Sickness` (a lasting fault on one machine), in a fixed order.
     package static let ofSickness: [FaultClass] = [.slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence]
 
     /// Orders by name.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// What the clients of a run do; the names are those of `gyre simulate --workload`.
+/// The behavior of a run's clients. The names are those of `gyre simulate --workload`.
 package enum WorkloadKind: String, Hashable, Sendable, CaseIterable {
     /// Puts, gets and deletes with any quorums, and in some runs listings, races, users and Redis commands.
     case mixed
@@ -61,7 +61,7 @@ package enum WorkloadKind: String, Hashable, Sendable, CaseIterable {
     case backup
 }
 
-/// Why a run cannot be started.
+/// An invalid option that prevents a run from starting.
 package enum SimulationError: Error, Equatable, Sendable {
     /// The cluster is too small or too large.
     case nodes(Int, least: Int, most: Int)
@@ -73,7 +73,7 @@ package enum SimulationError: Error, Equatable, Sendable {
 package struct SimulationOptions: Hashable, Sendable {
     /// The smallest and the largest cluster.
     package static let nodesRange = 1...100
-    /// The sizes that a seed draws, and that scenarios and regions may have.
+    /// The cluster sizes that a seed can draw, and that scenarios and regions may have.
     package static let smallNodesRange = 1...7
     /// The shortest and the longest run.
     package static let virtualSecondsRange = 1...86_400
@@ -145,7 +145,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case listedWhole
     /// A bucket clear ran to completion.
     case clearedWhole
-    /// One client won a race, and another was told that it had lost.
+    /// One client won a `Race` for a key, and another was told that it had lost.
     case raceDecided
     /// A counter's final value included all acknowledged increments.
     case counted
@@ -157,11 +157,11 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case patched
     /// A client popped an element from a queue.
     case popped
-    /// A list was long at the end.
+    /// A list was stored in segments at the end of the run.
     case sealed
     /// Multi-key transactions were checked to be serializable.
     case serialized
-    /// A reader verified the bank's balances after transfers.
+    /// A reader verified the balances of the `Bank` accounts after transfers.
     case audited
     /// A transaction needed recovery.
     case recovered
@@ -250,7 +250,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case replicasUnited
     /// A node was started with a different N than its cluster has.
     case staleReplicas
-    /// A node crashed at a marked step of a ring change.
+    /// A node crashed at a step of a ring change.
     case crashedInChange
     /// A node removed an object that it no longer owned.
     case rangeRemoved
@@ -280,7 +280,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case unusedClusterGivenUp
     /// A node with a mistyped seed waited, and named that seed.
     case seedAwaited
-    /// An operator switched a Redis database between the strict and the sloppy mode.
+    /// An operator switched a Redis database between strict mode and available mode.
     case modeSwitched
     /// A read of strict keys succeeded and was checked.
     case strictRead
@@ -292,9 +292,9 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case strictRefused
     /// A locked write to strict keys ended with `-UNKNOWN`, and was checked not to take effect after a later write.
     case strictFenced
-    /// Another write to strict keys has an unknown outcome.
+    /// A write to strict keys had an unknown outcome, and does not count as `strictFenced`.
     case strictUnknown
-    /// A database that had been used in the sloppy mode or with an older format became strict.
+    /// A database that had been used in available mode or with an older format became strict.
     case becameStrict
     /// A process was paused.
     case paused
@@ -320,13 +320,13 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case pipelineOrdered
     /// Keys with relative TTLs were acquired, and expired when they should.
     case leasesChecked
-    /// The journal of a large hash had dropped entries at the end, and had all acknowledged writes.
+    /// At the end of the run, the journal of a large hash had been trimmed and still had all acknowledged writes.
     case trimmed
     /// A backup claimed to be consistent, and was checked.
     case backupChecked
     /// A backup was checked although a node took no part in its cut.
     case backupWithoutNode
-    /// A backup was checked although a view failed while it was read.
+    /// A backup was checked although one node's view failed while it was being read.
     case backupLostView
     /// A backup warned that it may not be consistent.
     case backupWarned

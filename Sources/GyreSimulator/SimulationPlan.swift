@@ -78,7 +78,7 @@ struct SimulationPlan: Sendable {
     var speaksRedis = false
     /// Whether the nodes are started with `--strict-redis on`.
     var isStrictRedis = false
-    /// Whether an operator switches the Redis database between the strict and the sloppy mode now and then.
+    /// Whether an operator occasionally switches the Redis database between strict mode and available mode.
     var switchesMode = false
     /// The clients of `--workload strict`; nil in other runs.
     var strict: StrictPlan?
@@ -188,7 +188,7 @@ struct SimulationPlan: Sendable {
             self.absenceMost = 180_000
             self.faultInterval = .seconds(random.within(20...60))
         }
-        // Drawn last, so that it does not change the earlier random choices.
+        // Draw membership changes last, so that they do not change the earlier random choices.
         if options.faults.contains(.membership), random.chance(3, in: 4) { self.drawMembership(options, &random) }
         self.scaleToNodeCount()
         self.drawSicknesses(options)
@@ -238,7 +238,8 @@ struct SimulationPlan: Sendable {
         if options.faults.isSubset(of: [.membership, .replicas]), random.chance(1, in: 2) {
             self.isGentle = true
             self.armedSteps = []
-            // No write may be refused in these runs, but a tiny lease of dots can run out during one slow sync.
+            // Lease many dots at once. No write may be refused in a gentle run, but a small lease can run out during
+            // one slow sync.
             self.leaseBlock = 4_096
         } else if self.armedSteps.isEmpty {
             let steps = RingStep.allCases.shuffled(using: &random)
@@ -254,7 +255,8 @@ struct SimulationPlan: Sendable {
     /// Makes the run an upgrade from a format that is at least `oldest`.
     mutating func drawUpgrade(_ options: SimulationOptions, oldest: FormatVersion, _ random: inout SeededRandom) {
         self.faults.append(.upgrade)
-        // An upgrade restarts nodes regardless of what else is down, which these two kinds of runs do not allow.
+        // An upgrade restarts nodes regardless of which others are down, which `isGentle` and `keepsOrder` do not
+        // allow.
         self.isGentle = false
         self.keepsOrder = false
         // Recent formats are drawn more often, because most real upgrades start from one.
@@ -269,7 +271,7 @@ struct SimulationPlan: Sendable {
     /// Draws the mode of the Redis database. With majority quorums, it uses ballots while it has no fallbacks.
     mutating func drawRedisMode(for bug: PlantedBug?, _ random: inout SeededRandom) {
         guard self.speaksRedis else { return }
-        // Without fallbacks, every transfer of the bank must be atomic.
+        // Use strict mode to expose bugs in atomic commit, because every `Bank` transfer must then be atomic.
         self.isStrictRedis = bug?.isOfBank ?? random.chance(1, in: 3)
         self.switchesMode = bug == nil && random.chance(1, in: 3)
     }
@@ -298,7 +300,8 @@ struct SimulationPlan: Sendable {
         self.exchangeInterval = .seconds(30)
     }
 
-    /// Tunes the plan to expose a collection bug, which does harm only if an old write is in flight during the round.
+    /// Tunes the plan to expose a bug in tombstone collection. Such a bug does harm only if an old write is in flight
+    /// during a collection round.
     private mutating func sharpenCollection(_ bug: PlantedBug) {
         self.nodeCount = max(4, self.nodeCount)
         self.deletion.retryInterval = .milliseconds(50)
@@ -309,8 +312,8 @@ struct SimulationPlan: Sendable {
         self.exchangeInterval = .seconds(5)
         switch bug {
         case .collectWithoutMarkers:
-            // A round must be over before an old message arrives. Its own messages wait for all earlier ones on their link,
-            // so only a few messages are delayed, but for long.
+            // A collection round must end before an old message arrives. The round's messages wait for all earlier
+            // messages on their link, so delay only a few messages, but for a long time.
             self.faults = [.network]
             self.replicas = 3
             self.reads = 2

@@ -25,7 +25,7 @@ final class BackupClients {
 
     private unowned let world: SimWorld
     private var random: SeededRandom
-    /// Indexed by the number in the note's key.
+    /// All notes, indexed by the number in their keys.
     private(set) var notes: [Note] = []
     private var deletableNotes: [Int] = []
     /// The time of each transfer's acknowledgment.
@@ -61,7 +61,7 @@ final class BackupClients {
         for _ in 0..<Self.clientCount { self.sendRepeatedly() }
     }
 
-    /// Adds clients for a moment. Each sends its next request as soon as it has a reply.
+    /// Runs additional clients for `span`. Each sends its next request as soon as it has a reply.
     func burst(for span: TimeSpan) {
         guard self.now >= self.burstEnds else { return }
         self.burstEnds = self.now.advanced(by: span)

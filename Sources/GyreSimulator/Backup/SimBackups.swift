@@ -16,7 +16,7 @@ final class SimBackups {
     private let clients: BackupClients
     var random: SeededRandom
     private(set) var isRunning = false
-    /// Why the last backup failed, or has a caveat; nil if it was consistent.
+    /// The error or warning of the last backup, or nil if it was consistent.
     private(set) var lastFailure: String?
     /// The records of the last backup, which the next one reuses where the hash trees agree.
     private(set) var previous: [NamedRecord] = []
@@ -53,7 +53,8 @@ final class SimBackups {
         self.attempt()
     }
 
-    /// Starts a burst of writes, and returns the delay to add to the `hold` message.
+    /// Called when the coordinator of a cut sends a `hold` message. Starts a burst of writes, and returns the delay to
+    /// add to that message.
     func onHoldSent() -> TimeSpan {
         self.clients.burst(for: .milliseconds(40))
         self.world.strikeDuringBackup(within: .milliseconds(20), odds: 100)
@@ -109,7 +110,8 @@ final class SimBackups {
             self.world.mark(.backupWarned)
             return self.end(failure: caveat)
         }
-        // A disk that was lost and another node that is down can together have had all copies of a write.
+        // Skip the check if a disk was lost and another node is down, because these two may have had all copies of a
+        // write.
         let absent = ledger.absent.compactMap { self.world.indexByID[$0] }
         if self.world.hasLostDisk, self.world.plan.redisHasFallbacks,
             absent.contains(where: { $0 != self.world.victim })

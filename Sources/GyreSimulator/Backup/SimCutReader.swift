@@ -5,7 +5,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Reads the views of one cut, one request at a time.
+/// Reads the records of one backup from the nodes' views (their snapshots at the cut), one request at a time.
 final class SimCutReader {
     private let backups: SimBackups
     private var ledger: CutLedger
@@ -28,7 +28,7 @@ final class SimCutReader {
         self.continueSurvey(ViewSurvey(of: self.ledger.report.views[self.surveys.count].node))
     }
 
-    /// Calls `then` with nil if the view has failed.
+    /// Queries the view of `node`. `then` receives the response, or nil if the view has failed.
     private func ask(
         _ question: ViewQuestion, at node: NodeID, then: @escaping (CutResponse?) throws(Violation) -> Void
     ) {
@@ -84,16 +84,18 @@ final class SimCutReader {
         }
     }
 
-    /// The pause lets faults strike between two partitions.
+    /// Copies the next partition after a random delay, so that faults can occur between two partitions.
     private func copyNext(after partition: Int) {
         self.backups.later(.microseconds(self.backups.random.within(0...20_000))) { () throws(Violation) in
             try self.copy(partition + 1)
         }
     }
 
-    /// Takes the leaves that agree with the owner's hash tree from the previous backup, and returns the other leaves.
+    /// Reuses the previous backup's records in the Merkle leaves that match the owner's hashes in `sums`. Returns the
+    /// other leaves.
     ///
-    /// The tree may be older than the view, so the result mixes two moments, as an incremental backup does.
+    /// The owner's tree may be older than its view, so the result mixes two points in time, as an incremental backup
+    /// does.
     private func reuse(_ partition: Int, leaves sums: [UInt64]) throws(Violation) -> Set<Int> {
         let known = self.backups.previous.filter { self.shape.partition(of: $0.name.token) == partition }
         var tree = MerkleTree()

@@ -40,7 +40,8 @@ extension SimulationPlan {
         if options.plantedBug == .backupWithoutHints { self.sharpenHints() }
     }
 
-    /// Only writes that fallback nodes have acknowledged depend on hints.
+    /// Tunes the plan to expose `backupWithoutHints`. Only writes that fallback nodes have acknowledged depend on
+    /// hints.
     private mutating func sharpenHints() {
         self.nodeCount = max(6, self.nodeCount)
         self.replicas = 3
@@ -111,19 +112,20 @@ extension SimWorld {
         self.queue.schedule(.strike(fault, node: victim.index), after: delay)
     }
 
-    /// Delays a `hold`, so that the views are opened at different times, and lets the clients use that time.
+    /// Delays the `hold` message of a cut, so that the nodes open their views at different times while clients write.
     func spreadCut(_ message: PeerMessage) {
         guard case .cut(_, .hold) = message, let backups = self.backups else { return }
         let delay = backups.onHoldSent()
         self.arrivals = self.arrivals.map { $0.advanced(by: delay) }
     }
 
-    /// The injected bug `resumeBeforeRelease`: a node resumes when its view is open, and still confirms its hold.
+    /// The injected bug `resumeBeforeRelease`: a node resumes writes as soon as its view is open, but still confirms
+    /// the `hold` message to the coordinator.
     func resumeEarly(_ message: PeerMessage, from index: Int, to coordinator: NodeID) {
         guard self.options.plantedBug == .resumeBeforeRelease, case .cut(let attempt, .holding(let view, _)) = message
         else { return }
         self.nodes[index].incarnation?.redis?.later { () throws(Violation) in
-            // The coordinator ignores the answer, because it has another attempt's number.
+            // Use a different attempt number, so that the coordinator ignores the reply to this forged release.
             try self.feed(index, .peer(coordinator, .cut(attempt: ~attempt, .release(view: view))))
         }
     }

@@ -5,8 +5,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Every write of one key that reached a disk, with its causal history as a plain set. Pure value; not shared between
-/// threads.
+/// Every write of one key that reached a disk, with its causal history as a plain set.
 ///
 /// Writes are recorded at the coordinator's disk, which the simulator observes. Every causal context that a disk, a
 /// peer or a client sees is checked against them.
@@ -173,9 +172,9 @@ struct KeyHistory: Sendable {
         record.seen.contains(index) || record.seen.contains { self.outranks($0, index) }
     }
 
-    /// Whether the write at `index` may be missing from a record that has seen it and no write that superseded it. Any
-    /// higher ballot drops a marked write that was not acknowledged, but only a later write replaces an acknowledged
-    /// one.
+    /// Whether a higher ballot excuses the absence of the write at `index` from a record whose context covers it. Any
+    /// higher ballot may drop an unacknowledged write that has a ballot. An acknowledged write may be missing only if
+    /// the record has seen a write with a higher ballot.
     private func mayBeDropped(_ index: Int, from record: NaiveRecord) -> Bool {
         let entry = self.entries[index]
         guard let proposal = entry.proposal else { return false }
@@ -279,7 +278,7 @@ struct KeyHistory: Sendable {
     }
 
     /// The writes that were lost before they left their coordinator's disk, and those whose tombstones were collected.
-    /// Later dots of the same coordinator cover them, so they count as never written.
+    /// Later dots of the same coordinator cover them, so the checks treat them as never written.
     private var vanished: BitSet {
         var set = BitSet()
         for (index, entry) in self.entries.enumerated() where entry.vanished { set.insert(index) }

@@ -3,7 +3,7 @@ import GyreCausality
 
 /// A record represented as sets of writes instead of version vectors. It is the reference model for `Siblings`.
 struct NaiveRecord: Hashable, Sendable {
-    /// The writes that are shown until another write supersedes them.
+    /// The writes that were made without a ballot. They are shown until another write supersedes them.
     var unmarked = BitSet()
     /// The writes that were proposed under `ballot`. They are shown until a higher ballot drops them.
     var pinned = BitSet()
@@ -15,8 +15,8 @@ struct NaiveRecord: Hashable, Sendable {
     /// The writes whose values are shown.
     var live: BitSet { self.pinned.isEmpty ? self.unmarked : self.unmarked.union(self.pinned) }
 
-    /// Merges another record into this one. An unmarked value is kept unless the other record has seen it and no longer
-    /// contains it. The higher ballot decides which values are pinned.
+    /// Merges another record into this one. A value in `unmarked` is kept unless the other record has seen it and no
+    /// longer contains it. The record with the higher ballot determines `pinned`.
     mutating func merge(_ other: NaiveRecord) {
         let theirs = other.unmarked.subtracting(self.seen.subtracting(self.unmarked))
         self.unmarked.subtract(other.seen.subtracting(other.unmarked))
@@ -36,7 +36,8 @@ struct NaiveRecord: Hashable, Sendable {
         self.seen.formUnion(writes)
     }
 
-    /// Adds the write at `index`. With a ballot, the write is marked and all values are pinned.
+    /// Adds the write at `index`. Without a ballot, it goes into `unmarked`. With a ballot, it goes into `pinned`,
+    /// together with all live values.
     mutating func add(_ index: Int, under ballot: WriteBallot?) {
         self.seen.insert(index)
         guard let ballot else {

@@ -7,7 +7,7 @@ import NIOCore
 
 /// Tracks everything that happens in a run, and checks every record, reply and acknowledgment against it.
 ///
-/// The invariants are numbered as in `docs/internals/testing.md`. Pure value; not shared between threads.
+/// The invariants are numbered as in `docs/internals/testing.md`.
 struct Oracle: Sendable {
     /// The history of each key.
     var keys: [KeyHistory]
@@ -40,7 +40,8 @@ struct Oracle: Sendable {
         let write: UInt64
         let node: Int
         let incarnation: UInt64
-        /// A plain `SET` that lost to a higher ballot runs once more, under the lock.
+        /// Whether the write is a plain `SET`. If such a write loses to a higher ballot, it runs a second time, under
+        /// the lock.
         let isPlainSet: Bool
     }
 

@@ -3,7 +3,7 @@ package import NIOCore
 
 /// An FNV-1a hash over the 64-bit words of everything that happened in a run, in order.
 ///
-/// Barring a collision, two runs with equal hashes took the same steps. Pure value; not shared between threads.
+/// Barring a collision, two runs with equal hashes took the same steps.
 package struct TraceHash: Hashable, Sendable, CustomStringConvertible {
     /// The hash so far.
     package private(set) var value: UInt64 = 0xCBF2_9CE4_8422_2325

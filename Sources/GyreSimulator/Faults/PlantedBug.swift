@@ -1,22 +1,23 @@
-/// A bug that is deliberately injected at the boundary between a node and its world. It is a value, never a global.
+/// A bug that is deliberately injected at the boundary between a node and its simulated world. It is passed as an
+/// option, and is never a global.
 ///
-/// Step `32-known-faults` requires that each one is caught (docs/internals/testing.md).
+/// The CI step `32-known-faults` requires that each bug is caught (docs/internals/testing.md).
 ///
-/// Some injected bugs only approximate their mistake, because the node enforces the rule internally.
-/// `countBelowPromise` and `acceptWhilePrepared` acknowledge the record without storing it at that time.
-/// `storeWithoutLock` makes the owner grant the lock again when a forwarded write arrives, and `fillAtOnce` presents
-/// the new disk's questions as those of another owner.
+/// Some injected bugs only approximate the mistake that they stand for, because the node enforces the rule internally:
 ///
+/// - `countBelowPromise`, `acceptWhilePrepared`: The record is acknowledged without being stored at that time.
+/// - `storeWithoutLock`: The owner grants the lock again when a forwarded write arrives.
+/// - `fillAtOnce`: The requests of the node with the new disk appear to come from another owner.
 /// - `countSeedsOfProposerOnly`: A node that is waiting for seeds stays in the state `joining`, so it is never proposed
-///   as an initial member. The world therefore removes the node's unresponsive seeds as soon as it is connected to a
-///   node that has satisfied its own seed rule.
+///   as a founder. The world therefore removes the node's unresponsive seeds as soon as it is connected to a node that
+///   has heard from enough of its own seeds.
 /// - `serveBeforeCommit`: A node serves clients only when it has a committed ring. The world therefore tells the node
 ///   that the agreed ring is committed, but omits the cluster ID. The node then stores writes before it has an ID.
 ///
-/// Two rules of strict keys have no injected bug, because other rules mask their absence. A holder that uses a ballot
-/// below the one that it has read is stopped by `Siblings.propose` and `RecordRules.admits`. Filling a new disk during
-/// a get is harmless while owners refuse records from the old identity. No schedule covers the versions of another
-/// region.
+/// Two rules of strict keys have no injected bug, because other rules mask their absence. A lock holder that uses a
+/// lower ballot than it has read is stopped by `Siblings.propose` and `RecordRules.admits`. Refilling a new disk during
+/// a get is harmless while owners refuse records from the old identity. No `Schedule` covers versions written in
+/// another region.
 package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     /// The disk acknowledges a write before syncing it.
     case acknowledgeBeforeSync
@@ -66,19 +67,20 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case commitKeyByKey
     /// A multi-key read is accepted although a transaction has changed the keys in the meantime.
     case readWithoutProbe
-    /// A holder votes yes without having prepared.
+    /// A transaction participant votes yes without having prepared.
     case voteWithoutEntry
-    /// A holder votes without comparing its records with those that the coordinator has read.
+    /// A transaction participant votes without comparing its records with those that the coordinator has read.
     case voteWithoutComparison
-    /// A holder forgets its prepared entries when it restarts.
+    /// A transaction participant forgets its prepared entries when it restarts.
     case forgetEntry
-    /// A decider forgets what it has promised and accepted when it restarts.
+    /// A decider (a node that stores a transaction's decision) forgets what it has promised and accepted when it
+    /// restarts.
     case forgetDecision
     /// A coordinator commits although no other decider has accepted the decision.
     case commitWithoutDecision
-    /// A recovery overlooks what other deciders have accepted or learned.
+    /// The recovery of a transaction ignores the decisions that other nodes have accepted or learned.
     case recoverToAbort
-    /// A decision is forgotten before all holders have the outcome.
+    /// A transaction's decision is forgotten before all participants have the outcome.
     case forgetBeforeDone
     /// The removal of a prepared entry survives a power cut, and the unsynced merge before it does not.
     case removalOvertakesMerge
@@ -90,13 +92,14 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case collectBesideHints
     /// Tombstones are collected while a member has operations in flight that began before the tombstones were listed.
     case collectUnderWay
-    /// A member does not wait for the markers of the others.
+    /// During tombstone collection, a member does not wait for the markers by which the others report that their
+    /// earlier operations have ended.
     case collectWithoutMarkers
-    /// A marker overtakes earlier messages, as it could over a second connection.
+    /// A marker of tombstone collection overtakes earlier messages, as it could over a second connection.
     case markersOvertake
     /// One owner is not asked which tombstones it has.
     case collectUnasked
-    /// Tombstones are removed that were not listed before the markers.
+    /// A collection round also removes tombstones that were not listed before its markers were sent.
     case collectUnlisted
     /// A tombstone is removed although the key was written again.
     case collectRewritten
@@ -108,7 +111,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case stayUncompared
     /// While N rises, writes use the old W in the new ring too.
     case keepOldWrites
-    /// The region that leads a round drops its tombstones, regardless of the state of the other regions.
+    /// The region that leads a collection round drops its tombstones, regardless of the state of the other regions.
     case collectInOneRegion
     /// Tombstone messages overtake the records on a link between regions.
     case linkWithoutMarker
@@ -124,11 +127,11 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case foundWithHalfOfSeeds
     /// A founder ignores its own seeds if the seeds of another founder have answered.
     case countSeedsOfProposerOnly
-    /// A founder syncs the proposed cluster ID with its first mark, when the proposal can still change.
+    /// A founder syncs the proposed cluster ID when it first reports progress, while the proposal can still change.
     case storeIDWithFirstMark
     /// Clients are served as soon as the founders are agreed, before they have the ID.
     case serveBeforeCommit
-    /// A founder does not adopt the ID of its own proposal from a peer that has synced it.
+    /// A founder does not adopt the cluster ID that it proposed, even from a peer that has synced that ID.
     case ignoreIDOfOwnProposal
     /// A member without an ID does not adopt the ID of an owner in its ring.
     case ignoreIDOfOwner
@@ -158,7 +161,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case keepLowerBallots
     /// An owner accepts a record whose ballot is below its promise.
     case ignorePromise
-    /// The release of a lock ends its promise, although the holder has proposed a record.
+    /// Releasing a lock also withdraws the owner's promise, although the lock holder has proposed a record.
     case withdrawAfterProposal
     /// An owner that stores a higher ballot acknowledges a locked write.
     case countSuperseded
@@ -170,9 +173,9 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case readUnconfirmed
     /// A locked command uses a record that only one owner has, without confirming it.
     case skipConfirmation
-    /// Like `skipConfirmation`, but only if the owners differ in unmarked versions.
+    /// Like `skipConfirmation`, but only if the owners differ in versions that were written without a ballot.
     case supersedeUnconfirmed
-    /// A plain `SET` supersedes an unmarked version.
+    /// A plain `SET` supersedes a version that was written without a ballot.
     case setOverUnmarked
     /// A plain `SET` runs again after one owner has refused it.
     case repeatAfterOneRefusal
@@ -182,15 +185,15 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case ballotOnArrival
     /// An owner acknowledges a write without waiting for a prepared transaction.
     case acceptWhilePrepared
-    /// A restart forgets the ceiling, and with it all promises.
+    /// A restart forgets the stored upper bound of the promised ballots, and therefore all promises.
     case restartForgetsPromises
-    /// A holder that withdraws its promise also ends the promises to earlier holders.
+    /// Withdrawing the promise to one lock holder also withdraws the promises to earlier holders.
     case withdrawEarlierPromises
     /// A plain `SET` runs again although an owner has only promised a higher ballot.
     case repeatIfPromised
     /// The coordinator of a plain `SET` does not keep its own lock.
     case setWithoutOwnLock
-    /// An owner that lists a tombstone for removal does not raise its floor.
+    /// An owner that lists a tombstone for removal forgets its ballot, and so still accepts lower ballots.
     case forgetTombstoneBallot
     /// An acknowledgment from a disk that is being refilled counts toward the quorum.
     case countWhileFilling
@@ -202,7 +205,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case storeWithoutLock
     /// The writes of a pipeline start at once, as if each had its own connection.
     case overlapPipeline
-    /// A node resumes writes as soon as its own view is open.
+    /// During a backup cut, a node resumes writes as soon as its own view is open.
     case resumeBeforeRelease
     /// A backup leaves out the prepared records of committed transactions.
     case backupWithoutPrepared

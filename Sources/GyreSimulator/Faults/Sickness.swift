@@ -39,7 +39,8 @@ enum Sickness: Hashable, Sendable {
 }
 
 extension SimulationPlan {
-    /// Adds families of sickness. They have their own random stream, so they do not change the rest of the plan.
+    /// Adds sickness fault families to the plan. They are drawn from a separate random stream, so they do not change
+    /// the rest of the plan.
     mutating func drawSicknesses(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed).split("sickness")
         let quarters: UInt64 = self.isLarge ? 3 : 1

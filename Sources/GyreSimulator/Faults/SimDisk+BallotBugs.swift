@@ -13,7 +13,7 @@ extension SimDisk {
             let proposal = WriteProposal(cluster: old.cluster, ballot: old.ballot, isPlainSet: false)
             return [.update(tag, name, update.with(proposal))]
         case (.keepLowerBallots, .update(let tag, let name, let update)):
-            // The record gets the ballot first, and then an unmarked version, which no higher ballot drops.
+            // Store the ballot first, and then write the value without a ballot, so that no higher ballot drops it.
             var record = self.siblings(name)
             guard let proposal = update.proposal, !proposal.isPlainSet, !record.isEmpty,
                 proposal.ballot > record.ballots[proposal.cluster]

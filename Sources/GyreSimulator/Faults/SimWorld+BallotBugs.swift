@@ -13,7 +13,7 @@ struct BallotBugState {
         let tag: UInt64
     }
 
-    /// The nodes at which the last holder has withdrawn its promise.
+    /// The nodes that ignore their promises, because the last lock holder has withdrawn from them.
     var nodesWithoutPromises: Set<Int> = []
     /// Maps each disguised exchange request, as its recipient sees it, to the node that really sent it.
     var disguisedExchanges: [Exchange: Int] = [:]
@@ -75,7 +75,7 @@ extension SimWorld {
             message = .forward(tag: tag, timeoutMilliseconds: timeout, .put(put))
         case (.storeWithoutLock, .forward(let tag, let timeout, .write(.put(var put)))):
             guard let old = put.proposal, !old.isPlainSet else { break }
-            // The owner is made to grant the lock again. It never promises a ballot twice, so the next one is used.
+            // Make the owner grant the lock again. It never promises a ballot twice, so use the next ballot.
             let ballot = WriteBallot(number: old.ballot.number + 1, proposer: old.ballot.first.proposer)
             let request = PromiseRequest(
                 tag: tag, name: put.name, ballot: ballot, grant: .wanted(milliseconds: 1), depth: .digest, isFirm: true)
@@ -94,7 +94,7 @@ extension SimWorld {
         case (.hearLostDisk, .replicate):
             sender = self.nodes[from].id
         case (.fillAtOnce, .exchange(let tag, _, _, _)) where self.nodes[from].replaces != nil:
-            // The question seems to come from a node that has all its data.
+            // Disguise the request as coming from a third node, which is not refilling its disk.
             guard let other = self.members.first(where: { $0.index != from && $0.index != to }) else { break }
             self.ballotBugs.disguisedExchanges[BallotBugState.Exchange(server: to, asker: other.index, tag: tag)] = from
             sender = other.id
@@ -104,7 +104,8 @@ extension SimWorld {
         try self.feed(to, .peer(sender, message))
     }
 
-    /// Whether a message answers a question that `fillAtOnce` has disguised, and so goes to the node that asked.
+    /// If `message` answers a request that `fillAtOnce` has disguised, delivers it to the real requester and returns
+    /// true.
     func redirectsToFillingNode(_ message: PeerMessage, from: Int, to: Int) -> Bool {
         guard case .exchanged(let tag, _, _) = message,
             let asker = self.ballotBugs.disguisedExchanges.removeValue(

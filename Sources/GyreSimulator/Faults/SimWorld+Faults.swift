@@ -108,7 +108,8 @@ extension SimWorld {
         try self.rot(key, at: index, bit: bit)
     }
 
-    /// The guarantee of strict keys excludes a write that is unconfirmed when a record of its key is corrupted.
+    /// Corrupts a node's record of a random strict key, but only if all owners store the same record. The strict
+    /// guarantee does not cover a write that is unconfirmed at the time of a corruption.
     private func rot(oneOf keys: [StrictKey], at index: Int) {
         guard let key = keys.randomElement(using: &self.faultRandom),
             let record = self.nodes[index].disk.storedBody(key.name)
@@ -195,7 +196,8 @@ extension SimWorld {
         for index in self.nodes.indices {
             self.nodes[index].diskResumesAt = .start
             self.nodes[index].withheldWrites = [:]
-            // A key with a TTL cannot be read while the clocks disagree, and the strict workload ends with reads.
+            // Correct the clocks for the strict workload. It ends with reads, and a key with a TTL cannot be read while
+            // the clocks disagree.
             if self.plan.strict != nil, self.plan.faults.contains(.clock) { self.nodes[index].wallOffset = 0 }
             try self.cure(index)
             try self.resume(index)

@@ -32,8 +32,8 @@ extension SimWorld {
         self.mark(.diskStalled)
     }
 
-    /// Lets the monotonic clock of a node jump, which ends the leases that it has granted earlier than their holders
-    /// expect.
+    /// Advances a node's monotonic clock. The lock leases that the node has granted then expire earlier than their
+    /// holders expect.
     func skipTime(at index: Int, by span: TimeSpan? = nil) {
         let span = span ?? .milliseconds(self.faultRandom.within(1...6_000))
         self.nodes[index].startedAt = Instant(nanoseconds: self.nodes[index].startedAt.nanoseconds - span.nanoseconds)
@@ -41,8 +41,8 @@ extension SimWorld {
         self.mark(.leasesCutShort)
     }
 
-    /// Delays or drops a message that carries or acknowledges a write, if its link withholds those. Locks and reads
-    /// still pass, so the other nodes continue without the write.
+    /// Delays or drops a message that carries or acknowledges a write, if `withheldWrites` has an entry for its link.
+    /// Locks and reads still pass, so the other nodes continue without the write.
     func withhold(_ message: PeerMessage, from: Int, to: Int) {
         self.maybeInterrupt(message, from: from)
         guard let fault = self.nodes[from].withheldWrites[to], self.queue.now < fault.until else { return }
@@ -54,8 +54,8 @@ extension SimWorld {
         }
     }
 
-    /// Leaves some writes unfinished from their first message on. Each other node misses the write for a while, or its
-    /// acknowledgment is lost, and it may also end the writer's lock early.
+    /// Sometimes interrupts a write, starting with this message. For a while, each other node either misses the write
+    /// or has its acknowledgment dropped. It may also end the writer's lock early.
     private func maybeInterrupt(_ message: PeerMessage, from index: Int) {
         var isLocked = false
         switch message {
@@ -110,7 +110,7 @@ extension SimWorld {
         return .milliseconds(self.faultRandom.within(1...longest))
     }
 
-    /// Keeps an event for later if its process is paused or its disk is stalled.
+    /// Defers an event if its process is paused or its disk is stalled. Returns true if the event was deferred.
     func postpones(_ event: WorldEvent) -> Bool {
         switch event {
         case .diskWrite(let index, _) where self.queue.now < self.nodes[index].diskResumesAt,

@@ -2,7 +2,7 @@ import GyreBase
 
 /// Slow and hung disks, slow links, repeated pauses and long absences.
 extension SimWorld {
-    /// Makes a random member sick for a while, unless too many are sick already.
+    /// Gives a random member a `Sickness` for a while, unless too many members already have one.
     func strikeWithSickness(_ family: FaultClass) throws(Violation) {
         let sickness = Sickness(family, random: &self.faultRandom)
         // Absences are counted separately, because they last so long that they would displace everything else.

@@ -4,8 +4,8 @@ import GyreNode
 
 /// Faults during transactions, and injected bugs in their messages.
 extension SimWorld {
-    /// Sometimes schedules a fault during a transfer. A commit takes only milliseconds, so faults at random times would
-    /// seldom hit one.
+    /// Sometimes schedules a fault during a `Bank` transfer. A commit takes only milliseconds, so faults at random
+    /// times would seldom hit one.
     func strikeSoon(at host: SimRedisHost) {
         let faults = self.plan.faults.filter { [.crash, .power, .network].contains($0) }
         guard !faults.isEmpty, self.redis.random.chance(1, in: self.options.plantedBug == nil ? 40 : 8) else { return }

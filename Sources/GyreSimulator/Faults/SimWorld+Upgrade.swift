@@ -61,7 +61,7 @@ extension SimWorld {
         return false
     }
 
-    /// The message as a link between these nodes carries it; nil if the link drops it.
+    /// Translates a message to the older of the two nodes' formats. Returns nil if that format has no such message.
     func downgraded(_ message: PeerMessage, from sender: SimNode, to receiver: SimNode) -> PeerMessage? {
         let format = min(sender.format, receiver.format)
         guard format < .newest else { return message }
@@ -88,7 +88,8 @@ extension SimWorld {
 }
 
 extension SimulationOptions {
-    /// Whether this run is an upgrade: always if the family is named, and in a quarter of the runs with all families.
+    /// Draws whether this run includes an upgrade: always if the `upgrade` family was selected by name, and in a
+    /// quarter of the runs with all families.
     func drawsUpgrade(_ random: inout SeededRandom) -> Bool {
         guard self.faults.contains(.upgrade), self.format != .newest else { return false }
         guard self.plantedBug == nil || self.plantedBug == .overstateFormat else { return false }

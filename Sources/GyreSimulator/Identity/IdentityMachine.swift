@@ -46,11 +46,11 @@ final class IdentityMachine {
     var clusterID: ClusterID?
     /// Nil while the machine is down.
     var process: Process?
-    /// Whether it stays down until the faults end.
+    /// Whether the machine stays down until the faults end.
     var isEvicted = false
-    /// When clients begin to use it.
+    /// The time at which clients begin to use the machine.
     var servesFrom = Instant.start
-    /// The points of a ring change at which it has crashed.
+    /// The ring change steps at which the machine has crashed.
     var stepsCrashed: [RingStep] = []
     var hasCrashedAfterID = false
     /// The clusters whose writes its store has received.
@@ -79,7 +79,7 @@ final class IdentityMachine {
 /// Each end is open as long as its process lists the link, so a connection can be half open.
 final class DialledLink {
     let dialler: Int
-    /// What the dialler says about itself in the handshake.
+    /// The identity and address that the dialler announces in the handshake.
     let origin: (node: NodeID, address: PeerAddress)
     /// The address that was dialled.
     let address: PeerAddress
@@ -90,7 +90,7 @@ final class DialledLink {
     var format = FormatVersion.first
     /// Messages for a node that is being dialled back. They are sent only if that node answers.
     var buffered: [(node: NodeID, message: PeerMessage)] = []
-    /// When the last frame arrives. Frames do not overtake each other.
+    /// The arrival time of the last frame sent. Frames do not overtake each other.
     var lastArrival = Instant.start
     /// Whether the dialler lost power before its last frames had left.
     var dropsFrames = false

@@ -8,17 +8,17 @@ enum IntendedCluster: String, CaseIterable {
     case staging
 }
 
-/// The machines, the operator's actions and the faults that one seed of the family `addresses` draws.
+/// The machines, operator actions and faults of one run with `--faults addresses`, drawn from its seed.
 struct IdentityPlan {
     /// How a machine is set up.
     struct Machine {
         var name: String
-        /// Nil if the design allows it to join either cluster, or to found another one.
+        /// The cluster that the machine is meant for. Nil if it may join either cluster, or found another one.
         var cluster: IntendedCluster?
         var address: PeerAddress
         var seeds: [PeerAddress]
         var format = FormatVersion.newest
-        /// Whether it is a member that owns nothing.
+        /// Whether the machine is a member that owns no partitions.
         var isHeld = false
         /// Whether its cluster is founded before faults and actions begin.
         var isEstablished = false
@@ -62,7 +62,7 @@ struct IdentityPlan {
     private(set) var faults: [FaultClass]
     /// The mean time between two faults of one family.
     let faultInterval: TimeSpan
-    /// The points at which each machine may crash once.
+    /// The ring change steps at which each machine may crash once.
     private(set) var armedSteps: [RingStep]
     /// Whether each machine may crash once after it has synced a cluster ID and before it has stored the ring.
     let crashesAfterID: Bool
@@ -206,12 +206,13 @@ struct IdentityPlan {
             let staging = self.addCluster(.staging)
             let newcomer = self.addNewNode(nil, seeds: Self.addresses([0, staging[0]]), within: 0...100)
             self.schedule(.separate([newcomer], staging, self.drawTime(0...2_000)), within: 0...0)
-            // If it loses power before it has stored the ring, one cluster proposes it while it is free to join the other.
+            // Cut the new node's power before it has stored the ring. One cluster then proposes it as an owner while it
+            // is still free to join the other.
             self.machines[newcomer].syncMost = .seconds(1)
             self.schedule(.cutPower(newcomer), within: 300...900)
         } else if self.random.chance(1, in: 2) {
             old.append(self.addNewNode(.shop, seeds: [Self.address(0)], within: 0...1_500))
-            // A node that crashes here is upgraded with an older ring than the others.
+            // A node that crashes at this step is upgraded with an older ring than the others.
             self.armedSteps.append(.changeCommitted)
         } else {
             old.append(self.machines.count)
@@ -219,7 +220,7 @@ struct IdentityPlan {
                 Machine(
                     name: "held", cluster: .shop, address: Self.address(self.machines.count), seeds: [Self.address(0)],
                     isHeld: true, isEstablished: true))
-            // The owners do not wait for this node, so a crash here makes it miss the whole change.
+            // The owners do not wait for the node `held`, so a crash at this step makes it miss the whole ring change.
             self.armedSteps.append(.proposalLearned)
         }
         for index in old {

@@ -1,4 +1,4 @@
-/// The situation that a run of the family `addresses` sets up (docs/internals/testing.md#the-simulator).
+/// The situation that a run with `--faults addresses` sets up (docs/internals/testing.md#the-simulator).
 enum IdentityScenario: String, CaseIterable {
     /// Two clusters, whose nodes stop and start at each other's addresses. One node may lose its store.
     case swappedAddresses
@@ -32,10 +32,12 @@ enum IdentityScenario: String, CaseIterable {
     case upgrade
     /// A cluster without an ID is upgraded, and swaps addresses with a cluster that has one.
     case upgradeBesideCluster
-    /// A cluster without an ID is upgraded, while a new node has seeds in it and in a cluster that has one.
+    /// A cluster without an ID is upgraded, while a new node has seeds both in that cluster and in a cluster with an
+    /// ID.
     case upgradeWithSharedNode
 
-    /// The scenario of a seed. Consecutive seeds go through all scenarios, and every fourth one swaps addresses.
+    /// Selects the scenario for a random seed. Consecutive seeds cycle through all scenarios, and every fourth is
+    /// `swappedAddresses`.
     init(seed: UInt64) {
         let others = Self.allCases.filter { $0 != .swappedAddresses }
         self = seed % 4 == 0 ? .swappedAddresses : others[Int((seed - seed / 4 - 1) % UInt64(others.count))]

@@ -7,7 +7,8 @@ import NIOCore
 /// A put of a key that is written only once. Its value is its key.
 struct ClientWrite {
     let name: ObjectName
-    /// The cluster that took the write; nil until that is known, and for a cluster that the operator did not intend.
+    /// The cluster that accepted the write. Nil until that is known, or if the operator did not intend that cluster to
+    /// exist.
     var origin: IntendedCluster?
     /// The ID of the node that acknowledged it, if that node had one.
     var clusterID: ClusterID?

@@ -70,7 +70,8 @@ extension IdentityWorld {
         }
     }
 
-    /// Crashes a machine at an armed point of a ring change, in half of the cases.
+    /// Crashes a machine in half of the cases in which it reaches one of the plan's `armedSteps`, at most once per
+    /// step.
     func mayCrash(_ machine: IdentityMachine, at step: RingStep) {
         guard self.isFaulty, self.plan.armedSteps.contains(step), !machine.stepsCrashed.contains(step),
             self.faultRandom.chance(1, in: 2)
@@ -89,7 +90,7 @@ extension IdentityWorld {
         self.crash(machine, losingPower: self.faultRandom.chance(1, in: 2))
     }
 
-    /// Ends all faults, corrects what the operator got wrong, and starts every machine.
+    /// Ends all faults, corrects wrong addresses and seeds, and starts every machine.
     func heal() throws(Violation) {
         self.isFaulty = false
         self.isServing = false
@@ -100,7 +101,7 @@ extension IdentityWorld {
             if machine.isEvicted {
                 setup.address = IdentityPlan.spareAddress
             } else if !self.plan.keepsFirstAddresses {
-                // A cluster whose nodes have all moved cannot find itself.
+                // Restore the original address, because nodes that have all moved cannot find each other.
                 setup.address = planned.address
             }
             if setup.seeds == [IdentityPlan.mistypedAddress] {
@@ -167,7 +168,7 @@ extension IdentityWorld {
         self.mark(.addressesSwapped)
     }
 
-    /// Lets the connections across the present cuts time out, and mends all cuts after `span`.
+    /// Times out the connections across the links that are currently cut, and restores those links after `span`.
     private func keepCuts(for span: TimeSpan) {
         self.partitionNumber += 1
         self.queue.schedule(.mend(number: self.partitionNumber), after: span)

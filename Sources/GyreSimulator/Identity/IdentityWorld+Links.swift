@@ -56,8 +56,8 @@ extension IdentityWorld {
         self.queue.schedule(.link(link, .hello), after: self.links.drawLatency() * 3)
     }
 
-    /// Runs once a second. Forgets the foreign nodes, and dials any peer that has connected from an address other than
-    /// that of its link.
+    /// Runs once a second. Clears `foreignNodes`, and dials any peer whose inbound connection announces a different
+    /// address than the outbound link to it uses.
     func continueDials(of machine: IdentityMachine, _ process: IdentityMachine.Process) {
         process.foreignNodes = []
         for origin in process.inbound.map(\.origin) {
@@ -103,7 +103,7 @@ extension IdentityWorld {
         if let mismatch = process.node.mismatch(with: welcome), !self.overlooks(mismatch, on: link, welcome, process) {
             if case .different = mismatch { self.mark(.foreignClusterRefused) }
             if case .peerHasNone = mismatch {
-                // The peer reads the ID only in a new welcome.
+                // The peer learns this node's cluster ID only from a welcome, so force it to reconnect.
                 self.closeAtListener(process.inboundBeforeID.filter { $0.origin.node == welcome.node }, process)
             }
             process.foreignNodes.append(welcome.node)
@@ -157,7 +157,7 @@ extension IdentityWorld {
 
     // MARK: - Closing
 
-    /// Closes the connections to and from all nodes except `peers`. The node hears of it after its current step.
+    /// Closes the connections to and from all nodes except `peers`. The node is notified after its current step.
     func disconnect(_ machine: IdentityMachine, except peers: [NodeID]) {
         guard let process = machine.process else { return }
         for link in process.outbound {
@@ -190,7 +190,7 @@ extension IdentityWorld {
         }
     }
 
-    /// The listener still reads the frames that were sent before.
+    /// Closes the dialler's end of a link. The listener still receives the frames that were already sent.
     private func closeAtDialler(_ link: DialledLink) {
         self.machines[link.dialler].process?.outbound.removeAll { $0 === link }
         let time = self.queue.now.advanced(by: self.links.drawLatency())

@@ -7,7 +7,8 @@ import GyreStorage
 
 /// Injected cluster identity bugs, applied between a node and its world. The node itself has no switches for them.
 extension IdentityWorld {
-    /// Weakens the seed rule: restarts a node that has no ring yet, with its unresponsive seeds removed.
+    /// Lets a node found a cluster too early: restarts a node that has no ring yet, with its unresponsive seeds
+    /// removed.
     func dropSilentSeeds(of machine: IdentityMachine, _ process: IdentityMachine.Process) {
         guard let bug = self.options.plantedBug, self.isFaulty, !process.node.isFormed else { return }
         let others = machine.setup.seeds.filter { $0 != machine.setup.address }
@@ -15,7 +16,7 @@ extension IdentityWorld {
         switch bug {
         case .foundAfterTimeout: break
         case .foundWithHalfOfSeeds:
-            // Half of an even number of seeds is a majority of one seed fewer. The node counts as a seed.
+            // With an even number of seeds, counting the node itself, removing one turns half of them into a majority.
             silent = self.plan.replicas > 1 && others.count % 2 == 1 ? Array(silent.prefix(1)) : []
         case .countSeedsOfProposerOnly:
             let hasProposer = self.machines.contains { other in
@@ -30,7 +31,8 @@ extension IdentityWorld {
         self.restart(machine, losingPower: false)
     }
 
-    /// Lets a founder skip steps, after its disk has synced something.
+    /// Injects `storeIDWithFirstMark` or `serveBeforeCommit`, which make a founder skip steps. Called after a disk
+    /// sync.
     func hurryFounding(at machine: IdentityMachine) throws(Violation) {
         guard let bug = self.options.plantedBug, let process = machine.process, machine.clusterID == nil else { return }
         let ring = process.node.ringState
@@ -38,7 +40,8 @@ extension IdentityWorld {
             let other = founders.first(where: { $0.node != machine.id })?.node
         else { return }
         if bug == .storeIDWithFirstMark {
-            // A node takes the ID of its own proposal from any peer that claims to have it.
+            // Forge a welcome with the proposed cluster ID. The node adopts that ID from any peer that claims to have
+            // it.
             let welcome = Welcome(
                 protocolVersion: FormatVersion.newest.rawValue, cluster: "simulated", node: other,
                 clusterID: ring.nextClusterID)
@@ -73,7 +76,7 @@ extension IdentityWorld {
         let isProposed = ring.nextClusterID == id
         let isOwner = ring.base.contains { $0.node == welcome.node }
         let isSeed = machine.setup.seeds.contains(address)
-        // A node with a ring takes the ID of a peer that claims to be an owner.
+        // A node with a ring adopts the cluster ID of an owner, so some bugs attribute the welcome to this owner.
         let owner = ring.base.first { $0.node != machine.id }?.node ?? welcome.node
         var welcome = welcome
         var address = address

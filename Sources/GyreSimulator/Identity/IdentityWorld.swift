@@ -6,10 +6,10 @@ import GyreStorage
 import GyreWire
 import NIOCore
 
-/// The world of the family `addresses`: up to two clusters of the same name on one network.
+/// The simulated world for `--faults addresses`: up to two clusters of the same name on one network.
 ///
-/// `SimWorld` assumes one cluster, fixed addresses and symmetric connections. This world assumes none of them, and has only the
-/// clients and checkers that concern cluster identity. It is confined to the thread that runs it.
+/// `SimWorld` assumes one cluster, fixed addresses and symmetric connections. This world assumes none of them, and has
+/// only the clients and checkers that concern cluster identity. It is confined to the thread that runs it.
 ///
 /// This world does not model DNS, regions, the removal of members, `GyreClient`, or the queries that a server sends to
 /// its peers before it starts its node.
@@ -45,7 +45,7 @@ final class IdentityWorld {
     private(set) var machines: [IdentityMachine] = []
     /// Draws faults and downtimes.
     var faultRandom: SeededRandom
-    /// Draws what clients do.
+    /// The random stream for client actions.
     var clientRandom: SeededRandom
     /// Draws the identities, disks and generators of nodes.
     private var nodeRandom: SeededRandom
@@ -53,7 +53,7 @@ final class IdentityWorld {
     var isFaulty = false
     /// Whether clients write.
     var isServing = true
-    /// Counts partitions, so that the end of an old one does not end a new one.
+    /// Counts network partitions, so that the scheduled end of an old one does not end a new one.
     var partitionNumber = 0
     var writes: [ClientWrite] = []
     var writeIndices: [ObjectName: Int] = [:]
@@ -247,7 +247,7 @@ final class IdentityWorld {
         if let wrong = process.node.checkInvariants() {
             throw Violation("INV 16", "on node \(machine.index): \(wrong)")
         }
-        // A tick that changes members or the ring also has effects.
+        // Skip the checks for a tick without effects, because it has changed neither the members nor the ring.
         if case .tick = input, effects.isEmpty { return }
         try self.checkSeparation(of: machine)
         try self.carryOut(effects, of: machine)

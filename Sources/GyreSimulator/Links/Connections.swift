@@ -1,4 +1,4 @@
-/// The connections between nodes, as each end sees them. Pure value; not shared between threads.
+/// The connections between nodes, as each end sees them.
 ///
 /// A pair has at most one connection. Connections are numbered, so that frames from an old one can be recognized. Each
 /// end learns separately that a connection has closed.

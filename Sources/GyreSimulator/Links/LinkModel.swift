@@ -22,7 +22,7 @@ package struct LinkRates: Hashable, Sendable {
 /// Decides whether and when each message arrives. It models directed links with latency, loss, duplication, reordering,
 /// clogging and cuts.
 ///
-/// Pure value with its own random stream; not shared between threads.
+/// The model has its own random stream, and is not shared between threads.
 package struct LinkModel: Sendable {
     package let nodeCount: Int
     /// The current latencies and fault rates.
@@ -107,7 +107,7 @@ package struct LinkModel: Sendable {
     }
 }
 
-/// A shape of network partition. Partial ones are included because 29% of failures require one.
+/// A shape of network partition. Partial partitions are included because 29% of partition-related failures require one.
 package enum PartitionShape: CaseIterable, Sendable {
     /// One node is cut off from all others.
     case isolateOne

@@ -4,7 +4,8 @@ import GyreNode
 
 /// The check of cluster IDs when two nodes connect.
 extension SimWorld {
-    /// Whether both nodes may send to each other. A simulated connection stands for a dial and the dial back.
+    /// Exchanges welcomes between two nodes, and returns whether each accepts the other's cluster ID. One simulated
+    /// connection represents the real connections in both directions.
     func compareClusterIDs(_ from: Int, _ to: Int) throws(Violation) -> Bool {
         for (dialler, listener) in [(from, to), (to, from)] {
             guard let welcome = self.welcome(of: listener, for: dialler) else { return false }

@@ -55,7 +55,8 @@ extension SimWorld {
         }
     }
 
-    /// The injected bug `digestBeforeGrant`.
+    /// The injected bug `digestBeforeGrant`: answers a lock request with the record that was stored when the request
+    /// was sent.
     private func outdated(_ message: PeerMessage, from index: Int) -> PeerMessage {
         guard self.options.plantedBug == .digestBeforeGrant else { return message }
         switch message {

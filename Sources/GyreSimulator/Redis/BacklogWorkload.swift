@@ -17,7 +17,7 @@ struct BacklogHistory {
 
     var count = 0
     var pushed: [Int] = []
-    /// Used only for lookups, never iterated.
+    /// The elements that clients have popped. Used only for lookups, never iterated.
     var popped: Set<Int> = []
     /// The number of elements that may have been removed by pops with an unknown outcome.
     var blind = 0
@@ -27,8 +27,8 @@ extension SimWorld {
     func useBacklog(at host: SimRedisHost) {
         let way = self.redis.random.below(24)
         if way < 2 {
-            // If both sides of a partition can write, a rename creates a new list that may replace one it has not seen.
-            // A rename that is written key by key may leave the list under both names.
+            // Rename only if it is safe. If both sides of a network partition can write, a rename may replace a list
+            // that it has not seen. A rename that is written key by key may leave the list under both names.
             guard self.isDecidedOnce(since: 0), self.hasAtomicCommits(at: host) else { return }
             return host.connect().send([way == 0 ? "RENAMENX backlog moved" : "RENAMENX moved backlog"]) { _ in }
         }

@@ -9,9 +9,9 @@ import NIOCore
 /// Accounts that sum to 0 and are changed only by transactions (INV 23). If a minority of the owners can serve the
 /// accounts, a node may run a transaction key by key. From then on, only the transfer counts are checked.
 struct Bank {
-    /// These keys are written both as counters and as strings.
+    /// The keys of the accounts. They are written both as counters and as strings.
     static let accounts = ["b:0", "b:1", "b:2"]
-    /// One more account is a field of this hash, which becomes a journal.
+    /// The key of a hash that stores one more account in a field. The hash grows into a journal.
     static let ledger = "b:ledger"
     /// Two counters that each transfer increments.
     static let twins = ["b:left", "b:right"]
@@ -71,21 +71,21 @@ extension SimWorld {
         self.strikeSoon(at: host)
         connection.send(commands) { replies in
             let reply = replies[commands.count - 1]
-            // The header of an `EXEC` that runs key by key does not report its outcome.
+            // An `EXEC` that runs key by key replies with an array header first, which leaves the outcome unknown.
             if case .header = reply { return }
             if reply.items != nil { self.redis.bank.transfers += 1 }
             for key in Bank.twins { self.noteIncrement(of: key, reply == .nullArray ? .overloaded : reply) }
         }
     }
 
-    /// Whether every unlocked read reaches a holder of each open transaction and waits for its outcome.
+    /// Whether every unlocked read reaches a participant of each open transaction and waits for its outcome.
     private var readsMeetHolders: Bool {
         let bypassed = self.nodes.reduce(self.redis.bank.bypassedBefore) {
             $0 + ($1.incarnation?.node.counters.transactionsBypassed ?? 0)
         }
         guard !self.plan.redisHasFallbacks, self.plan.everyReplicas.allSatisfy({ self.plan.reads(at: $0) * 2 > $0 })
         else { return false }
-        // In a strict database, no read may pass an open transaction.
+        // In a strict database, no read may bypass an open transaction.
         let isStrict =
             self.plan.format >= .ballots && self.plan.everyReplicas.allSatisfy { self.plan.writes(at: $0) * 2 > $0 }
         return isStrict || bypassed == 0

@@ -4,8 +4,8 @@ import GyreData
 import GyreRedis
 import NIOCore
 
-/// What clients have done with one string that is large enough to be a journal. Each write sets the lowest bit of one
-/// byte, and no command clears it.
+/// The history of the clients' writes to one string that is large enough to be a journal. Each write sets the lowest
+/// bit of one byte, and no command clears it.
 struct BitmapHistory {
     static let key = "bitmap"
     /// The minimum time between two commands in the strict workload.
@@ -97,7 +97,8 @@ extension SimWorld {
         }
     }
 
-    /// In available mode, a write that was not acknowledged can become a sibling that wins against later ones.
+    /// Checks the final bitmap. In available mode, an unacknowledged write can become a sibling that wins against later
+    /// writes, so acknowledged bits are not always required.
     func checkBitmap() throws(Violation) {
         let bitmap = self.redis.bitmap
         let version = self.latest(BitmapHistory.key)

@@ -10,13 +10,13 @@ import NIOCore
 /// HTTP and native clients, which send key operations for the same counters and collections that Redis clients use.
 /// They record their replies in the same history, so INV 19 and INV 20 cover them.
 extension SimWorld {
-    /// The TTL that keys and fields get. No sum of clock jumps reaches it, so nothing may expire.
+    /// The TTL for keys and fields. It is longer than all clock jumps of a run combined, so nothing may expire.
     private static let timeToLiveSeconds: UInt64 = 10 * 365 * 86_400
     /// The maximum number of nodes that a client tries when its operation fails without effect.
     private static let operationAttemptsMax = 3
 
-    /// Sometimes sends an operation. Runs with an injected bug send none, and neither do clients of older nodes, so the
-    /// recorded seeds of both stay valid.
+    /// Sometimes sends an operation. None is sent to older nodes or in runs with an injected bug, so that the recorded
+    /// seeds of those runs stay valid.
     func sendKeyOperation() {
         guard self.options.plantedBug == nil, self.redis.operationRandom.chance(1, in: 3),
             let host = self.drawOperationHost()
@@ -29,7 +29,7 @@ extension SimWorld {
         case 4..<8: self.addMember(to: self.drawKey(among: RedisHistory.collections), at: host)
         case 8: self.removeMember(from: self.drawKey(among: ["set", "hash", "sorted"]), at: host)
         default:
-            // Operations on a key with a TTL depend on the time.
+            // Set a TTL, so that later operations on the key depend on the time.
             let key = self.drawKey(among: [RedisHistory.counters[0], "set"])
             host.connect().send(["EXPIRE \(key) \(Self.timeToLiveSeconds)"]) { _ in }
         }
@@ -122,7 +122,7 @@ extension ClientResponse {
 }
 
 extension SimRedisHost {
-    /// Simulated clients of key operations start no traces.
+    /// Sends a request to the node. `trace` is ignored, because simulated clients start no traces.
     func ask(
         _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext?, then: @escaping (ClientResponse) -> Void
     ) {

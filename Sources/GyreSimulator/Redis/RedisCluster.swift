@@ -16,7 +16,7 @@ package final class RedisCluster {
         package let node: Int
         /// The node whose clock is wrong; nil if the warning only says that the clocks disagree.
         package let subject: Int?
-        /// Negative for a clock that is behind.
+        /// How far the clock is ahead. Negative for a clock that is behind.
         package let aheadMilliseconds: Int64
     }
 
@@ -134,7 +134,7 @@ package final class RedisCluster {
     package var clusterTime: WallTime { self.host(0).clusterTime }
     /// The memory that a node uses for its Redis clients, in bytes.
     package func memory(of node: Int) -> Int { self.host(node).memory.bytes }
-    /// Adds to that node's memory use, as other Redis clients would.
+    /// Adds to a node's memory use, as other Redis clients would.
     package func takeMemory(_ bytes: Int, of node: Int) { self.host(node).memory.count(bytes) }
 
     /// The bytes that the nodes have received from each other so far.

@@ -15,7 +15,7 @@ struct RedisHistory {
         var possible = 0
     }
 
-    /// A member, which is added once.
+    /// The state of a collection member. Each member is added only once.
     struct Member {
         var isAdded = false
         /// Whether a client has tried to remove the member.

@@ -11,7 +11,8 @@ extension SimRedisHost {
     /// The script's view of the node. It cannot block, so an undeclared key is read before the command that uses it.
     private struct World: ScriptWorld {
         let host: SimRedisHost
-        /// False after a read has failed, so that the command which needs its keys fails too.
+        /// Whether undeclared keys may be read. False after a read has failed, so that the command that needs the keys
+        /// fails too.
         let mayRead: Bool
 
         var clusterTime: WallTime { self.host.clusterTime }
@@ -102,7 +103,7 @@ extension RedisCluster {
         self.world.nodes[node].incarnation?.redis?.scriptSessions.count ?? 0
     }
 
-    /// How often a node has left its event loop to run scripts.
+    /// The number of script sequences that a node has run outside its event loop.
     package func scriptSequenceCount(of node: Int) -> Int {
         self.world.nodes[node].incarnation?.redis?.scriptSequenceCount ?? 0
     }

@@ -129,7 +129,8 @@ final class SimRedisHost: RedisHost {
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool {
         if [.commitKeyByKey, .watchWithoutLocks].contains(self.world.options.plantedBug) { return false }
-        // A backup may contain part of a transaction that runs key by key, so such a transaction fails instead.
+        // In backup runs, always commit atomically or fail, because a backup could contain part of a transaction that
+        // runs key by key.
         if self.world.backups != nil { return true }
         let isAtomic = self.machine.incarnation?.node.commitsAtomically(names) ?? false
         if !isAtomic, names.contains(where: Bank.has), self.world.plan.redisServesMinorities {
@@ -143,7 +144,8 @@ final class SimRedisHost: RedisHost {
     }
 
     func usesBallots(in bucket: ByteBuffer) -> Bool {
-        // The executor then relies on the probe for strict keys too, and the injected bug skips the probe.
+        // Report no ballots, so that the executor validates multi-key reads of strict keys with a probe too. The
+        // injected bug skips that probe.
         if self.world.options.plantedBug == .readWithoutProbe { return false }
         return self.machine.incarnation?.node.usesBallots(in: bucket) ?? false
     }

@@ -8,7 +8,7 @@ import NIOCore
 struct StreamHistory {
     var hasGroup = false
     var added: [String] = []
-    /// Used only for lookups, never iterated.
+    /// The IDs of the entries that consumers have received. Used only for lookups, never iterated.
     var delivered: Set<String> = []
 }
 

@@ -21,7 +21,7 @@ struct CopyTrial {
 
     mutating func run() throws(Violation) {
         try self.write(Self.keys.map { "SET \($0) v" })
-        // A copy that starts while its original is disconnected takes over the link.
+        // Wait for all links first, because a copy that starts while its original is disconnected takes over the link.
         try self.expect("the regions are not fully connected") { [regions, originals] in
             originals.flatMap(regions.links).allSatisfy(\.fault.isEmpty)
         }
@@ -35,7 +35,8 @@ struct CopyTrial {
         try self.check(Array(self.originals), keysExist: true)
 
         try self.write(Self.keys.map { "DEL \($0)" })
-        // A node that has stored nothing since the copy is not outdated, and may link until its region unlinks itself.
+        // Write to every node. A node that has stored nothing since the copy is not outdated, and may link until its
+        // region unlinks itself.
         try self.write(self.keyOfEachMember().map { "SET \($0) v" })
         // Wait until pings have told the other regions how far the disks have advanced, and the tombstones are
         // collected.
@@ -45,7 +46,7 @@ struct CopyTrial {
         try self.check(self.originals.filter { $0 != self.victim }, keysExist: false)
     }
 
-    /// For each member of the copied region, a key that it owns.
+    /// Returns one key for each member of the copied region, such that the member owns the key.
     private func keyOfEachMember() -> [String] {
         let world = self.regions.worlds[self.victim]
         let candidates = (0..<1_000).lazy.map { "owned\($0)" }
@@ -57,7 +58,7 @@ struct CopyTrial {
         }
     }
 
-    /// Runs commands in the original of the copy, and waits until all regions have the result.
+    /// Runs commands in the region that was copied, and waits until all regions have the result.
     private func write(_ commands: [String]) throws(Violation) {
         let replies = try self.regions.ask(commands, in: self.victim)
         guard !replies.contains("-"), case .inquired = try self.regions.ask(.regionBarrier, in: self.victim) else {

@@ -12,7 +12,7 @@ final class FeedMirror {
     private var seen: [ObjectName: VersionVector] = [:]
     /// The keys whose last reported value had no TTL.
     private var living: Set<ObjectName> = []
-    /// Numbers the page requests. A request is abandoned at `busyUntil`, in case its node has stopped.
+    /// `attempt` numbers the page requests. A request is abandoned at `busyUntil`, in case its node has stopped.
     private var (attempt, busyUntil) = (0, Instant.start)
 
     init(_ world: SimWorld) { self.world = world }

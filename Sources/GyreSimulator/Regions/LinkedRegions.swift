@@ -85,7 +85,7 @@ package final class LinkedRegions {
         return region
     }
 
-    /// `gyre region add`.
+    /// Links `region` to the region `asked`, as `gyre region add` does.
     @discardableResult
     package func add(_ region: Int, to asked: Int = 0, merges: Bool = false) throws(Violation) -> ClientResponse {
         let world = self.worlds[region]
@@ -119,7 +119,7 @@ package final class LinkedRegions {
         self.worlds[region].witness?.incarnation?.node.linkFigures ?? []
     }
 
-    /// For each running node of a region, the region whose first fill keeps it from being ready.
+    /// Returns, for each running node of a region, the remote region whose initial data it needs before it is ready.
     package func awaitedRegions(in region: Int) -> [String?] {
         self.worlds[region].members.compactMap(\.incarnation).map { $0.node.regionAwaitedForReadiness }
     }

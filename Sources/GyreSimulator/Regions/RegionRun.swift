@@ -52,7 +52,8 @@ final class RegionRun {
         // Some regions get no faults. Nothing triggers a comparison there, so the change log alone must be correct.
         let families = all.faults.subtracting([.upgrade]).sorted()
         options.faults = random.chance(1, in: 3) ? [] : Set(families.filter { _ in random.chance(2, in: 3) })
-        // This bug needs a whole collection round to finish while one connection is stalled.
+        // `linkWithoutMarker` needs a whole tombstone collection round to finish while one connection is stalled, so
+        // inject no other faults.
         if all.plantedBug == .linkWithoutMarker { options.faults = [] }
         if options.nodes ?? 0 < 3 { options.faults.subtract([.membership, .replicas]) }
         var plan = SimulationPlan(options: options, random: &random)
@@ -68,7 +69,8 @@ final class RegionRun {
         (plan.deletion.countLeast, plan.deletion.countMax, plan.deletion.expiryDelay) = (32, 256, .seconds(2))
         (plan.regions.name, plan.regions.pacedBytes) = (LinkedRegions.names[region], 512)
         if random.chance(1, in: 3), all.plantedBug != .passMissingRecord { plan.regions.logBytesMax = 300 }
-        // With a small outbox, comparisons must deliver the records after a few failures.
+        // Sometimes allow only a few postponed records, so that comparisons must deliver the records after a few
+        // failures.
         var outboxRandom = SeededRandom(seed: options.seed).split("outbox")
         if outboxRandom.chance(1, in: 3), all.plantedBug == nil { plan.regions.postponedMax = 4 }
         if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
@@ -109,7 +111,7 @@ final class RegionRun {
     }
 
     private func serve(_ regions: LinkedRegions) throws(Violation) {
-        // A cluster that has data can become a region.
+        // Write some data before linking, because a cluster that already has data can become a region.
         for _ in 0..<20 where self.options.plantedBug == nil {
             if let host = self.host(in: 0) { self.workload.act(at: host) }
         }
@@ -193,7 +195,8 @@ final class RegionRun {
         // Forced leaves can shrink a region below W nodes. It then accepts no writes, from clients or from other
         // regions.
         guard self.worlds.allSatisfy({ $0.members.count >= $0.plan.writes(at: $0.replicas) }) else { return }
-        // So far, the only comparisons are those that the nodes themselves considered necessary.
+        // Periodic comparisons are still off, so the barrier relies only on comparisons that the nodes started
+        // themselves.
         guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
             throw Violation(
                 "INV 28",
@@ -215,7 +218,7 @@ final class RegionRun {
         try self.expect("INV 30", regions) {
             self.mirrors.lazy.compactMap(\.firstStale).first
         }
-        // A tombstone with a timestamp in the future is not collected.
+        // Skip this check after clock faults, because a tombstone with a timestamp in the future is not collected.
         guard !self.worlds.contains(where: { $0.plan.faults.contains(.clock) }) else { return }
         try self.expect("INV 29", regions) {
             self.worlds.lazy.compactMap { world in world.storedNames.first { world.joined($0).isDroppable } }.first.map
@@ -226,16 +229,17 @@ final class RegionRun {
     private func tryCopies(_ regions: LinkedRegions) throws(Violation) {
         var random = SeededRandom(seed: self.options.seed).split("copies")
         let isUpgraded = self.worlds.flatMap(\.members).allSatisfy { $0.diskFormat >= .clusterIdentity }
-        // Simulated clients may write to all N owners.
+        // The trial needs N members in each region, because simulated clients may wait for all N owners.
         let hasAllOwners = self.worlds.allSatisfy { $0.members.count >= $0.replicas }
         guard random.chance(1, in: 2), self.options.plantedBug == nil, hasAllOwners, isUpgraded else { return }
-        // A restored region contains values whose tombstones were collected.
+        // Stop checking INV 29, because a restored region contains values whose tombstones were collected.
         for world in self.worlds { world.onWritten = nil }
         var trial = CopyTrial(regions, random: random)
         try trial.run()
     }
 
-    /// A region may adopt a format at any time after it has seen it on all nodes of the others.
+    /// Upgrades the nodes that are older than a format that some region has adopted. A region may adopt a format at any
+    /// time after it has seen all nodes of the other regions support it.
     private func upgradeRefusedNodes() throws(Violation) {
         let adopted = self.worlds.flatMap(\.members).map(\.diskFormat).max() ?? .first
         for world in self.worlds { try world.upgradeNodes(below: adopted) }

@@ -5,7 +5,7 @@ import NIOCore
 
 /// Clients in all regions that write the same journals, so that the regions replay each other's entries (INV 28).
 final class SharedCollections {
-    /// Makes a few members large enough for a journal.
+    /// Pads the members, so that a few of them make a collection large enough for a journal.
     private static let padding = String(repeating: "x", count: 700)
 
     private var random: SeededRandom

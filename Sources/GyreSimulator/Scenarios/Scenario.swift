@@ -18,8 +18,6 @@ package struct ScenarioError: Error, Hashable, Sendable, CustomStringConvertible
 
 /// A scripted simulation of one cluster. Each line is one step, followed by `->` and the expected output.
 ///
-/// Pure value; safe from any thread.
-///
 /// The first line names the nodes and configures the cluster:
 ///
 /// - `n=3`, `r=2`, `w=2`: N, R and W

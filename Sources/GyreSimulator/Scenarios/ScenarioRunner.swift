@@ -107,7 +107,7 @@ package enum ScenarioRunner {
     }
 }
 
-/// The world of one scenario, and what its readers and writers remember.
+/// The simulated world of one scenario, and the causal contexts that its clients remember.
 struct ScenarioStage {
     let world: SimWorld
     let scenario: Scenario

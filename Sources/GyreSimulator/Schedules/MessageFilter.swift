@@ -19,7 +19,7 @@ enum MessageKind: String, CaseIterable, Sendable {
     case ack
     /// A request that is forwarded to an owner, or its response.
     case forward
-    /// A report of the sender's ballot counter or floor.
+    /// A report of the sender's ballot counter, or of the ballot that it has promised for all keys.
     case counter
     /// A step of a comparison, which also fills a new disk.
     case exchange

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreHistory
 import GyreNode
 
-/// What the clients of a schedule have seen, and the verdict of the checkers.
+/// The client history of a schedule, and the result of checking it.
 package struct ScheduleOutcome: Sendable {
     /// One line for each operation, including the final reads.
     package let history: [String]
@@ -69,7 +69,7 @@ package struct ScheduleRunner {
         try self.world.boot()
         try self.pass(SimWorld.lockDelay)
         try self.world.awaitStrictness()
-        // A holder locks the key at itself and at the first other owner in this order.
+        // Sort the owners into lock order. A node locks the key at itself and at the first other owner in this order.
         func rank(_ index: Int) -> UInt64 {
             StableHash.xxh3(self.world.nodes[index].id.rawValue, seed: self.key.name.token.rawValue)
         }

@@ -24,7 +24,7 @@ enum ExpiryPeriod {
                 result.append(operation)
                 continue
             }
-            // An expiry is not an acknowledged write, so it does not fence this operation.
+            // An expiry is not an acknowledged write, so this operation may still take effect after it.
             operation.outcome = .unknown(isFenced: false)
             result.append(operation)
             guard operation.commands.contains(where: { $0.action != .get }) else { continue }

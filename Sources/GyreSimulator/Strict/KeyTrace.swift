@@ -9,7 +9,7 @@ import NIOCore
 ///
 /// Messages are inspected by reflection, so that the trace needs no change when a message is added.
 final class KeyTrace {
-    /// What a message or a disk request contains.
+    /// The references to the traced key, and the tags and transaction IDs, that a message or a disk request contains.
     private struct Contents {
         var hasKey = false
         var tags: [UInt64] = []

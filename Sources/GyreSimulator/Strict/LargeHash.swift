@@ -3,12 +3,13 @@ import GyreCausality
 import GyreRedis
 import NIOCore
 
-/// Changes a hash that is large by the limits of the run, so that its journal is trimmed under faults (INV 39).
+/// Changes a hash that exceeds the run's threshold for large collections, so that its journal is trimmed under faults
+/// (INV 39).
 ///
-/// A field is set once and removed at most once. A read must find it if its write was acknowledged before the read began
-/// and no removal has begun since, and must not find it after an acknowledged removal.
+/// A field is set once and removed at most once. A read must find it if its write was acknowledged before the read
+/// began and no removal has begun since, and must not find it after an acknowledged removal.
 final class LargeHash {
-    /// What is known of a field when a read begins or ends.
+    /// The known state of a field.
     private enum State {
         case beingSet
         case present
@@ -72,7 +73,7 @@ final class LargeHash {
     }
 
     private func add(count: Int, at host: SimRedisHost) {
-        // Writes that are never answered would otherwise fill the hash.
+        // Limit the fields with unacknowledged writes, which would otherwise fill the hash.
         guard self.fields.count(where: { $0 == .beingSet }) < 8 * Self.fieldsKept else {
             return self.increment(at: host)
         }

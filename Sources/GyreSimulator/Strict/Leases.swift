@@ -5,7 +5,8 @@ import GyreRedis
 /// Acquires, renews and reads keys with short relative TTLs beside the clients of the strict workload (INV 35).
 final class Leases {
     private static let interval = TimeSpan.milliseconds(50)
-    /// The checker's work grows exponentially with the requests in progress, so each node gets only this many.
+    /// The maximum number of unanswered requests per node. The checker's work grows exponentially with the requests in
+    /// progress.
     private static let pendingPerNodeMax = 2
 
     private unowned let world: SimWorld

@@ -6,11 +6,11 @@ import GyreNode
 
 /// The phases of a run of `--workload strict`.
 extension SimWorld {
-    /// How long the guarantee may take to come into force when there are no faults.
+    /// The time allowed for the strict guarantee to come into force when there are no faults.
     private static let strictnessMax = TimeSpan.seconds(120)
     /// How long a node may take to answer a command when there are no faults.
     private static let replyMax = TimeSpan.seconds(30)
-    /// A node grants no locks until those of its previous incarnation have expired.
+    /// How long a starting node grants no locks. It waits until those of its previous incarnation have expired.
     static let lockDelay = TimeSpan.seconds(4)
     /// How long after a partition a node may still notice that a connection is broken.
     private static let aftermath = TimeSpan.seconds(10)
@@ -29,7 +29,7 @@ extension SimWorld {
         clients.pipelineOrder = pipelineOrder
         clients.leases = Leases(self)
         if self.plan.collectionLimits == LargeHash.limits { clients.largeHash = LargeHash(self) }
-        // With an injected bug, the history check must be the one that catches it.
+        // Omit the bitmap in runs with an injected bug, so that the linearizability check must catch the bug.
         clients.usesBitmap = self.options.seed % 3 == 2 && self.options.plantedBug == nil
 
         // The first second has no faults, so that every run has acknowledged writes to lose.
@@ -69,7 +69,8 @@ extension SimWorld {
         try self.run(to: self.queue.now.advanced(by: span))
     }
 
-    /// Lets the clients and the faults leave records without ballots, and then upgrades or switches the cluster.
+    /// Runs the clients under faults while the database is not strict, which leaves records without ballots. Then
+    /// upgrades the cluster or switches it to strict mode.
     private func becomeStrict(_ clients: StrictClients) throws(Violation) {
         clients.isStrict = false
         try self.serve(clients, for: .seconds(Int64(self.options.virtualSeconds + 1) / 2), hasFaults: true)
@@ -83,7 +84,7 @@ extension SimWorld {
         self.mark(.becameStrict)
     }
 
-    /// Waits until a node reports that the guarantee is in force, which is what an operator does.
+    /// Waits, as an operator would, until a node reports that the strict guarantee is in force.
     func awaitStrictness() throws(Violation) {
         let isInForce = {
             self.members.contains {

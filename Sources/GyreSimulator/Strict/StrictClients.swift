@@ -14,10 +14,10 @@ final class StrictClients {
         let operation: Int
     }
 
-    /// How long a client waits before it sends its next request. The earlier request can still be answered.
+    /// How long a client waits for a reply before it sends its next request. The earlier request can still be answered.
     private static let timeout = TimeSpan.milliseconds(400)
-    /// The checker's work grows exponentially with the operations in progress. A client sends nothing while its group
-    /// has this many, and avoids a node that has half as many.
+    /// The maximum number of operations in progress on one group of keys, because the checker's work grows
+    /// exponentially with them. Clients also avoid a node that has half as many.
     private static let pendingMax = 8
 
     private unowned let world: SimWorld
@@ -28,16 +28,16 @@ final class StrictClients {
     var expectsSuccess = false
     /// Whether the database is strict. Until it is, a transaction may run key by key, and any reply is accepted.
     var isStrict = true
-    /// Sends pipelines alongside the clients, once the guarantee is in force.
+    /// Sends pipelines alongside the clients, once the strict guarantee is in force.
     var pipelineOrder: PipelineOrder?
-    /// Changes a large hash alongside the clients, once the guarantee is in force.
+    /// Changes a large hash alongside the clients, once the strict guarantee is in force.
     var largeHash: LargeHash?
-    /// Uses keys with short TTLs alongside the clients, once the guarantee is in force.
+    /// Uses keys with short TTLs alongside the clients, once the strict guarantee is in force.
     var leases: Leases?
     /// Whether the clients also use the string of `BitmapHistory`.
     var usesBitmap = false
-    /// Most requests go to one group for a while. This causes contention, and lets the other keys rest long enough for
-    /// their tombstones to be collected.
+    /// The index of the key group that gets most requests until `focusEnds`. This causes contention, and leaves the
+    /// other keys idle long enough for their tombstones to be collected.
     private var focus = 0
     private var focusEnds = Instant.start
     /// Counts each client's requests, so that only the reply or timeout of its latest request wakes it.
@@ -107,7 +107,7 @@ final class StrictClients {
         let isFocused = self.random.chance(29, in: 30)
         let group = self.groups[isFocused ? self.focus : Int(self.random.below(UInt64(self.groups.count)))]
         guard group[0].kind == .mixedQuorums else { return group }
-        // Only the last writes of such a key are checked, so the clients move on after a few.
+        // Only the last writes of a `mixedQuorums` key are checked, so the clients move to the next key every 100 ms.
         return [group[Int(self.now.nanoseconds / 100_000_000) % group.count]]
     }
 
@@ -295,7 +295,8 @@ final class StrictClients {
     private func finish(
         _ operation: Int, _ reply: Reply, isLocked: Bool, split: (Reply) -> [Reply]
     ) throws(Violation) {
-        // A write with W = 1 can carry the dot of a plain `SET` ahead of its record, which leaves the outcome unknown.
+        // A `SET` of a `mixedQuorums` key may end with an unknown outcome even without faults, because a write with W =
+        // 1 can deliver its dot before its record arrives.
         let key = self.history.operations[operation].commands[0].key
         if !self.groups.contains(where: { $0[0].kind == .mixedQuorums && $0.contains { $0.text == key } }) {
             for part in reply.items ?? [reply] {
@@ -321,7 +322,7 @@ final class StrictClients {
     }
 
     private func checkSuccess(_ reply: Reply, of request: @autoclosure () -> String) throws(Violation) {
-        // An injected bug must be caught by the history.
+        // Ignore errors in runs with an injected bug, so that the linearizability check must catch the bug.
         guard self.expectsSuccess, self.world.options.plantedBug == nil, case .error(let text) = reply else { return }
         throw Violation("availability", "\(request()) failed at \(self.now) although there is no fault: \(text)")
     }

@@ -16,17 +16,18 @@ import GyreRedis
 ///   a key can end with `-UNKNOWN` even without faults.
 /// - A record is corrupted only while all owners store the same record.
 struct StrictHistory {
-    /// More than the largest difference between two clocks in a run without clock faults.
+    /// An upper bound on the difference between two clocks in a run without clock faults.
     static let clockErrorMax = TimeSpan.milliseconds(100)
 
     /// Whether a plain `SET` that ended with `-UNKNOWN` must also lose to later writes.
     let clocksAgree: Bool
     /// The oldest format that a node of the run has.
     private let format: FormatVersion
-    /// An operation counts as unknown from the moment it is sent, because its node may stop before it replies.
+    /// All operations. The outcome of each is unknown until its reply arrives, because its node may stop before it
+    /// replies.
     private(set) var operations: [HistoryOperation] = []
     private var initialValues: [String: HistoryValue] = [:]
-    /// The operations before this index ran while the guarantee was not in force.
+    /// The index of the first operation that ran while the strict guarantee was in force.
     private var firstChecked = 0
 
     init(clocksAgree: Bool, format: FormatVersion) {
@@ -38,7 +39,7 @@ struct StrictHistory {
         error.code == "UNKNOWN" || error.code == "TIMEOUT" || error.code == "CORRUPT"
     }
 
-    /// The operations that the guarantee covers.
+    /// The operations that the strict guarantee covers.
     var checked: ArraySlice<HistoryOperation> { self.operations[self.firstChecked...] }
 
     /// Adds an operation that has just been sent, and returns its index.

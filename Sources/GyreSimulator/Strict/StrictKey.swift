@@ -21,7 +21,8 @@ struct StrictKey: Hashable {
         case list(elementBytes: Int)
     }
 
-    /// An operation uses only the keys of one group, because the checker searches each group as a whole.
+    /// The groups of keys. An operation uses only the keys of one group, because the checker searches each group as a
+    /// whole.
     static let groups: [[StrictKey]] = [
         [StrictKey(text: "string", kind: .register)],
         [StrictKey(text: "plain", kind: .plain)],
@@ -34,7 +35,7 @@ struct StrictKey: Hashable {
         [StrictKey(text: "stock", kind: .counter), StrictKey(text: "orders", kind: .list(elementBytes: 400))],
     ]
 
-    /// No sum of clock jumps reaches this TTL.
+    /// A TTL that is longer than all clock jumps of a run combined, and so never expires.
     private static let distantSeconds = 10 * 365 * 86_400
     private static let padding: Character = "_"
 

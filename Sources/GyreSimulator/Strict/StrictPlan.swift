@@ -3,7 +3,7 @@ import GyreNode
 
 /// The client parameters that a seed draws for `--workload strict`.
 struct StrictPlan: Sendable {
-    /// Some of `StrictKey.groups`.
+    /// The key groups that this run uses, a subset of `StrictKey.groups`.
     var groups: [[StrictKey]]
     var clientCount: Int
     /// One of this many requests is hit by a fault while it runs.
@@ -14,7 +14,7 @@ struct StrictPlan: Sendable {
     var outlastsLeases: Bool
     /// The timeout of requests while faults strike. With a short one, many more writes are left unfinished.
     var requestTimeout: TimeSpan
-    /// Whether the database is sloppy at first, and becomes strict after clients have used it.
+    /// Whether the database starts in available mode, and becomes strict after clients have used it.
     var startsSloppy: Bool
 
     var summary: String {
@@ -31,7 +31,8 @@ extension SimulationPlan {
         var options = options
         options.nodes = options.nodes ?? [3, 3, 5, 5, 7].randomElement(using: &random)
         self.init(options: options, random: &random)
-        // No command may fail in such a run, but a burst of writes uses up a tiny lease of dots and is refused.
+        // Lease many dots at once. No command may fail in a run without faults, but a burst of writes can use up a
+        // small lease.
         if options.faults.isEmpty { self.leaseBlock = 4_096 }
         let replicas = [1, 2, 3, 3, 3, 3, 3, 5][Int(random.below(8))]
         self.replicas = min(replicas, self.nodeCount)
@@ -59,23 +60,25 @@ extension SimulationPlan {
         self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))
         self.thinkTime = .milliseconds([5, 20, 60][Int(random.below(3))])
         self.drawStrictClients(&random)
-        // With an injected bug, the history check must be the one that catches it.
+        // Omit the large hash in runs with an injected bug, so that the linearizability check must catch the bug.
         if options.seed % 3 == 1, options.plantedBug == nil { self.collectionLimits = LargeHash.limits }
     }
 
-    /// Whether the ballots of all nodes follow the true time closely. A wrong clock or a restart puts a counter ahead.
+    /// Whether the ballots of all nodes follow the true time closely. A wrong clock or a restart puts a node's ballot
+    /// counter ahead.
     var hasTimelyBallots: Bool { Set(self.faults).isSubset(of: [.network, .pause]) && self.format >= .ballots }
 
     private mutating func drawStrictClients(_ random: inout SeededRandom) {
         let startsSloppy = self.redisHasFallbacks && random.chance(1, in: 6)
         self.isStrictRedis = self.redisHasFallbacks && !startsSloppy
         var groups = StrictKey.groups.shuffled(using: &random)
-        // When most clocks are wrong, the moment of expiry is arbitrary. A history that starts late would also have to
-        // know when its initial value expires.
+        // Omit the expiring key. When most clocks are wrong, the moment of expiry is arbitrary. If the database becomes
+        // strict later, the checker would have to know when the key's initial value expires.
         if self.faults.contains(.clock) || startsSloppy || self.format < .ballots {
             groups.removeAll { $0[0].kind == .expiring }
         }
-        // A write with W = 1 is lost with its disk, and is ordered by its timestamp.
+        // Omit the keys that are written with W = 1. Such a write is lost with its disk, and its order depends on the
+        // clocks.
         if !Set(self.faults).isDisjoint(with: [.clock, .disk, .membership]) {
             groups.removeAll { $0[0].kind == .mixedQuorums }
         }

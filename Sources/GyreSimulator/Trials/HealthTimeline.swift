@@ -2,7 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreNode
 
-/// How the health of the nodes of a trial has changed.
+/// Records the changes in each node's health during a trial.
 struct HealthTimeline {
     /// What one node reports.
     struct State: Equatable, CustomStringConvertible {
@@ -10,7 +10,7 @@ struct HealthTimeline {
         var shedsClients = false
         /// The peers that the node considers slow, and therefore queries last.
         var slowPeers: [Int] = []
-        /// The fault in its copy of the last node's member record, which `gyre status` would show.
+        /// The health fault that this node knows for the last node of the cluster, as `gyre status` would show it.
         var faultOfLastNode: HealthFault?
 
         var description: String {

@@ -95,7 +95,8 @@ package final class MessageTrial {
             Budget(small: 4, medium: 4, large: 4))
     }
 
-    /// A round of garbage collection has a message for each pair of nodes, so the budget is for each node and second.
+    /// Counts the messages that deletes cause. A round of tombstone collection sends a message between each pair of
+    /// nodes, so the budget is per node and second.
     private func countDeletes() throws {
         let seconds = max(20, self.nodeCount)
         let deletes = seconds * Self.deletesPerSecond
@@ -179,7 +180,7 @@ package final class MessageTrial {
     private func countIdle() throws {
         let seconds = 5
         for node in 0..<self.nodeCount { self.cluster.beginSentinel(node) }
-        // The offers change until the nodes have served for three seconds.
+        // Wait first, because the nodes' Sentinel announcements change until they have served for three seconds.
         try self.pass(seconds: 3 + Self.settleSeconds)
         let tally = try self.tally { try self.pass(seconds: seconds) }
         self.record(

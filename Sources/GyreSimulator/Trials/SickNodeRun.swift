@@ -90,7 +90,7 @@ final class SickNodeRun {
 
     // MARK: - Targets
 
-    /// The sick node must report its fault in time, keep reporting it, and shed its clients.
+    /// Checks that the sick node reports its fault in time, keeps reporting it, and directs its clients to other nodes.
     private func checkFault() {
         guard let expected = self.trial.expectedFault else { return }
         let sick = self.trial.nodeCount - 1
@@ -119,7 +119,8 @@ final class SickNodeRun {
         if change.time.since(self.faultAt) > Self.reportMax { self.report.failures.append("too late: \(line)") }
     }
 
-    /// A healthy node must report no fault, and no node may shed its clients when all are equally sick.
+    /// Checks that healthy nodes report no fault, and that no node directs its clients elsewhere when all are equally
+    /// sick.
     private func checkFalseAlarms() {
         let alarm = self.timeline.changes.first { change in
             let isHealthy = change.time < self.faultAt || !self.trial.sickNodes.contains(change.node)

@@ -17,7 +17,8 @@ package struct SickNodeTrial: Sendable {
     /// The name for `gyre simulate --trial`.
     package let name: String
     let sickness: Sickness
-    /// What the last node must report. It is nil if all nodes are sick, and none of them may then shed its clients.
+    /// The fault that the last node must report. Nil if all nodes are sick, in which case none may direct its clients
+    /// elsewhere.
     let expectedFault: HealthFault?
     var nodeCount = 5
     var isStrict = false

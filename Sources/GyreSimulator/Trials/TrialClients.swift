@@ -43,7 +43,8 @@ final class TrialClients {
         /// The error reply, or a note that there was no reply; nil after a success.
         var failure: String? { self.latency == nil ? "no reply" : self.error }
 
-        /// Whether it was refused without running, after it had waited on its node for an identical command.
+        /// Whether this command was refused without running, after it had waited on its node for the identical command
+        /// `earlier`.
         func wasRefused(behind earlier: Sample) -> Bool {
             guard self.node == earlier.node, self.line == earlier.line, let wait = earlier.latency else { return false }
             guard (earlier.sentAt...earlier.sentAt.advanced(by: wait)).contains(self.sentAt) else { return false }

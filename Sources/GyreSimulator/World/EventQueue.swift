@@ -1,7 +1,7 @@
 package import GyreBase
 import HeapModule
 
-/// The scheduled events, ordered by time and then by the order of scheduling. Pure value; not shared between threads.
+/// The scheduled events, ordered by time and then by the order of scheduling.
 ///
 /// The heap holds small entries that point into a pool of events, so sifting moves three words and never a payload. A
 /// heap does not order ties, so sequence numbers break them to keep runs deterministic.

@@ -8,7 +8,7 @@ import NIOCore
 ///
 /// Writes wait until the previous batch is synced. They are then written as a group, synced, and only then
 /// acknowledged. A group that contains only the merges of transactions is acknowledged without a sync, so a power cut
-/// can undo it. Pure value with its own random stream; not shared between threads.
+/// can undo it. The disk has its own random stream, and is not shared between threads.
 struct SimDisk: Sendable {
     private(set) var engine: MemoryEngine
     /// The queued foreground writes. They can overtake the writes in `background`.
@@ -104,8 +104,8 @@ struct SimDisk: Sendable {
 
     // MARK: - Latencies
 
-    /// Draws the latency of a read, before and after the lookup. One read in 32 waits a long time for the rest of its
-    /// group.
+    /// Draws the latency of a read, before and after the lookup. One read in 32 is delayed for long, as if it waited
+    /// for the other reads of its batch.
     mutating func drawRead() -> (before: TimeSpan, rest: TimeSpan) {
         // Keep the random draws unchanged in runs with an injected bug, so that their seeds still expose it.
         guard self.bug == nil else { return (.microseconds(self.random.within(50...500)), .zero) }

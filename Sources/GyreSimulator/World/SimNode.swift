@@ -62,7 +62,7 @@ final class SimNode {
     var deferredEvents: [WorldEvent]?
     /// For each receiver, the time until which this node's writes are delayed or, with `areLost`, dropped.
     var withheldWrites: [Int: (until: Instant, areLost: Bool)] = [:]
-    /// When the last interruption of one of its writes ends.
+    /// The end of the latest interruption of this node's writes.
     var interruptedUntil = Instant.start
     /// The disk writes and syncs nothing before this moment.
     var diskResumesAt = Instant.start

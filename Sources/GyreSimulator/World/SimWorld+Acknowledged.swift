@@ -34,8 +34,8 @@ extension SimWorld {
     /// The number of copies of a key that may have been lost or corrupted.
     func lostCopies(_ key: Int) -> Int { self.hasLostDisk || self.rotted.contains(key) ? 1 : 0 }
 
-    /// The number of copies that must exist when a write with `acks` acknowledgments is reported. A lost disk takes one
-    /// copy with it, and N may have been lowered before a late or repeated response.
+    /// The number of copies that must exist when a write with `acks` acknowledgments is reported. It can be lower than
+    /// `acks`, because a disk may have been lost, or N lowered, before a late or repeated response.
     func copiesOwed(of acks: Int, for operation: ClientOperation) -> Int {
         let hasMoved = self.handedOver[operation.key, default: 0] != operation.handedOverBefore
         let least = hasMoved ? self.plan.replicaChoices.min() ?? acks : acks

@@ -9,7 +9,8 @@ struct Clearing {
     let due: [[UInt64]]
     /// For each key, the number of puts that had been applied when the clear began.
     let putsBefore: [Int]
-    /// Nil until the moment is known.
+    /// The progress of the clear. Nil until the client has received the `Moment` that determines which writes to
+    /// delete.
     var walk: ClearWalk?
     var moment: Moment?
     /// The remaining number of retries on another node.

@@ -102,7 +102,8 @@ extension SimWorld {
             case .put(let write):
                 let copies = try self.oracle.onPutStored(
                     write: write, name: name, acks: owed, durable: durable)
-                // A node that responds without its peers may not have learned their clocks yet.
+                // Check the timestamp only if the write waited for a peer, or if there are none. Otherwise the node may
+                // not have learned its peers' clocks yet.
                 if self.plan.keepsOrder, needed > 1 || self.nodes.count == 1 {
                     try self.oracle.checkOrder(
                         of: write, name: name, after: operation.before.map(\.write), among: operation.putsBefore,
@@ -229,7 +230,8 @@ extension SimWorld {
         self.finish(index)
     }
 
-    /// Reports a violation if a request to a running node fails or times out in a gentle run.
+    /// Reports a violation if a request to a running node fails or times out in a run whose only disturbances are
+    /// planned ring changes.
     private func demandAnswer(_ operation: ClientOperation, _ what: String) throws(Violation) {
         guard self.plan.isGentle, operation.client != nil, !operation.isUnheard else { return }
         throw Violation("availability", "at node \(operation.node), \(operation.request) \(what)")

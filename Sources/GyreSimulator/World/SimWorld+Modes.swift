@@ -2,9 +2,9 @@ import GyreBase
 import GyreMessages
 import GyreNode
 
-/// An operator switches Redis database 0 between the strict and the sloppy mode.
+/// An operator switches Redis database 0 between strict mode and available mode.
 extension SimWorld {
-    /// Switches through a random node, and schedules the next switch.
+    /// Sets a random mode through a random node, and schedules the next switch.
     func onModeSwitch() throws(Violation) {
         guard self.isServing else { return }
         self.queue.schedule(.modeSwitch, after: .milliseconds(self.modeRandom.within(50...6_000)))

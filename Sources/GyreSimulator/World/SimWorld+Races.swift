@@ -39,7 +39,8 @@ struct Race {
     var isOpen: Bool
     /// The index of the winning runner.
     var winner: Int?
-    /// The number of locks that had been granted by too few owners when the race began.
+    /// The world's `lockedByFew` count when the race began: the locked writes made while most owners were considered
+    /// dead.
     let lockedByFew: UInt64
 }
 

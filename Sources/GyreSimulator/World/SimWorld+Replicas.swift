@@ -80,7 +80,7 @@ extension SimWorld {
     /// value.
     func settings(of machine: SimNode) throws(QuorumError) -> Quorum {
         var replicas = self.plan.replicas
-        // In a gentle run, a new node may found its own cluster, which needs the same N in order to merge.
+        // If `plan.isGentle` is set, a new node may found its own cluster, which needs the same N in order to merge.
         if self.plan.faults.contains(.replicas),
             Self.keepsReplicas(machine)
                 || machine.disk.recovered.ring == nil && !self.plan.isGentle

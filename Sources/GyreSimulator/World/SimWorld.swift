@@ -63,7 +63,7 @@ final class SimWorld {
     var strictClients: StrictClients?
     /// The backups of the backup workload.
     var backups: SimBackups?
-    /// Draws the switches between the strict and the sloppy mode.
+    /// Draws the switches between strict mode and available mode.
     var modeRandom: SeededRandom
     /// Holds and drops messages while a schedule runs.
     var messageFilter: MessageFilter?
@@ -108,9 +108,9 @@ final class SimWorld {
     var victim: Int?
     /// For each key, how often a node has removed it after handing it over.
     var handedOver: [Int: Int] = [:]
-    /// The keys whose records were corrupted on the victim's disk.
+    /// The keys whose records were corrupted on the disk of `victim`.
     var rotted: Set<Int> = []
-    /// Whether the victim's disk was lost as a whole.
+    /// Whether `victim` has lost its whole disk.
     var hasLostDisk = false
     /// The messages that an injected bug has redirected.
     var redirections: [RedirectionKey: Redirection] = [:]
@@ -257,7 +257,7 @@ final class SimWorld {
         self.effects.removeAll(keepingCapacity: true)
         incarnation.node.step(
             input, at: machine.clocks(at: self.queue.now), random: &incarnation.random, into: &self.effects)
-        // This check visits every operation in flight. A trial has too many for every step, so it checks only on ticks.
+        // `checkInvariants` visits every operation in flight. A trial has so many that it is checked only on ticks.
         if isTick || !self.plan.usesServerDefaults, let wrong = incarnation.node.checkInvariants() {
             throw Violation("INV 16", "on node \(index): \(wrong)")
         }
@@ -283,7 +283,7 @@ final class SimWorld {
             recovered.mayHaveForgotten = true
             recovered.isAuthorUnused = true
         }
-        // A new author ID would hide the injected bugs that forget dots.
+        // Keep the node's author ID, because a new one would hide the injected bugs that forget dots.
         if self.options.plantedBug != nil { recovered.isAuthorUnused = true }
         var known: [MemberRecord] = []
         if let bytes = recovered.members {
@@ -305,7 +305,8 @@ final class SimWorld {
         record.note(format: self.announcedFormat(of: machine), disk: machine.diskFormat)
         do {
             var options = self.plan.nodeOptions(quorum: try self.settings(of: machine))
-            // A late node that finds no peer could found its own cluster. That is allowed only in gentle runs.
+            // A spare machine that finds no peer could found its own cluster. That is allowed only if `plan.isGentle`
+            // is set.
             options.membership.formsCluster = machine.isLate ? self.plan.isGentle && !machine.isHeld : !machine.isHeld
             let node = try Node(
                 options: options, me: record, seeds: seeds, known: known, recovered: recovered,

@@ -36,7 +36,7 @@ struct ClientOperation: Sendable {
     var before: [Acknowledged] = []
     /// The number of puts of the key that had reached a disk before this operation began.
     var putsBefore = 0
-    /// How often the key had been handed over before this operation began.
+    /// How often a former owner had handed the key over and removed it before this operation began.
     var handedOverBefore = 0
     /// The writes that a delete's context covers, which it must have removed once it is acknowledged.
     var declared = BitSet()
@@ -54,7 +54,7 @@ struct SimClient: Sendable {
     var random: SeededRandom
     /// The client's number in request IDs.
     let id: UInt64
-    /// Counts its writes.
+    /// The number of writes that the client has made.
     var sequence: UInt64 = 0
     /// The contexts that gets have returned for each key, newest last.
     var contexts: [[VersionVector]]
