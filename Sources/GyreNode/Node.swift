@@ -46,7 +46,7 @@ package struct Node: ~Copyable {
     var authors: AuthorState
     var puts: SlotTable<PutOperation>
     var gets: SlotTable<GetOperation>
-    /// The keys of gets that ended before the local disk answered, by tag.
+    /// The keys of gets that ended before the local disk answered, by the get's tag.
     var lateReads: [UInt64: ObjectName] = [:]
     var forwards: SlotTable<ForwardOperation>
     var forwarding = ForwardingState()
@@ -78,7 +78,7 @@ package struct Node: ~Copyable {
     let exchanges: Exchanges<Node>
     let repairs: Repairs<Node>
     var heals: SlotTable<HealOperation>
-    /// The keys whose healed records are being written. A second heal could renew the author ID needlessly.
+    /// The keys whose corrupt records are being replaced on disk. A second heal could renew the author ID needlessly.
     var healedKeysInFlight: Set<ObjectName> = []
     let cuts: BackupCuts<Node>
     let regions: RegionState
@@ -98,8 +98,8 @@ package struct Node: ~Copyable {
     var membershipEffects: [MembershipEffect] = []
     /// A reusable buffer for the indices found by a search of an operation table.
     var found: [Int] = []
-    /// This existential makes the compiler pass the node by address. Otherwise each non-mutating call copies the node,
-    /// and checking that no such call consumes a part of it takes 80% of this module's build time.
+    /// A field of type `Any` makes the compiler pass the node by address. Otherwise each non-mutating call copies the
+    /// node, and the compiler's ownership checks of those copies take 80% of this module's build time.
     private let byAddress: Any = ()
 
     /// Creates a node from the state recovered from its disk. The node does nothing until `start` is called.
@@ -206,13 +206,13 @@ package struct Node: ~Copyable {
         self.recoverTransactions(open)
     }
 
-    /// Whether the node has leased dots and can therefore coordinate puts. A joining node may not know the ring yet.
+    /// Whether the node has reserved dots on disk, so that it can coordinate puts. It may not know the ring yet.
     package var isServing: Bool { self.dots.isLeased }
 
     /// Whether the node accepts reads and writes: the cluster has formed, and this node is an active member of it.
     package var servesClients: Bool { mutating get { !self.isNoMember } }
 
-    /// The operations in flight, and their limit.
+    /// Returns the number of operations in flight, and the limit on that number.
     package mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
 
     /// Takes the first step of an incarnation: leases dots and builds the ring from the known members. `localClient` is
@@ -322,7 +322,7 @@ package struct Node: ~Copyable {
         self.peers.quiet.forget(node)
         self.watch(message, from: node)
         if self.ringChange.isBanned(node) {
-            // A banned node may not know of its ban yet. Membership gossip informs it, and other messages are dropped.
+            // A removed node may not know of its removal yet. Gossip informs it, and its other messages are dropped.
             guard case .membership = message else { return }
         }
         switch message {
@@ -402,7 +402,7 @@ package struct Node: ~Copyable {
     }
 
     private mutating func onTick(random: inout SeededRandom) {
-        // After a pause, messages from peers may still be unread, so their silence proves nothing.
+        // After this process was paused, messages from peers may still be unread, so their silence proves nothing.
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
         self.continueStartup()
@@ -433,7 +433,7 @@ package struct Node: ~Copyable {
         self.noticeExpired()
         self.closeOpenPromises()
         self.continueUsage()
-        // This must precede tombstone collection, whose markers must be sent after the records that were read.
+        // This must precede `tombstones.onTick`, whose markers must follow the records sent to other regions.
         self.continueRegions()
         self.tombstones.onTick(&self)
         guard self.now.instant >= self.membershipTick else { return }

@@ -26,7 +26,7 @@ package enum NodeInput: Sendable {
     case release(RequestID)
     /// Extends the lock that a locking get acquired. It must be sent several times per `NodeOptions.lockLease`.
     case renew(RequestID)
-    /// A transaction request from the executor. `release` ends the transaction.
+    /// A transaction request from the executor. The input `release` ends the transaction.
     indirect case transaction(ReplyAddress, TransactionRequest)
     /// The executor could not run a group of commands as a single transaction. The node counts this.
     case shortfall(TransactionShortfall)
@@ -53,7 +53,7 @@ package enum NodeInput: Sendable {
     case staged(StorageReply)
     /// The free space on the disk. The shell should send it about once a second.
     case room(DiskRoom)
-    /// A timer tick. The shell should send one about every `NodeOptions.tickInterval`.
+    /// A timer tick. The shell should send it about every `NodeOptions.tickInterval`.
     case tick
     /// Enables events for all changes and expiries for the given duration.
     case notify(TimeSpan)
@@ -102,13 +102,13 @@ package enum NodeEffect: Sendable {
 
 /// An event that the node reports to the shell.
 package enum NodeEvent: Hashable, Sendable {
-    /// This node became a normal member.
+    /// This node's member state became `normal`.
     case normal
     /// A member was seen for the first time or its liveness changed.
     case member(NodeID, Liveness)
     /// The ring changed and now has this many members.
     case ring(hash: UInt64, members: Int)
-    /// True: only the reserve is left on the disk, so puts are refused. False: space is available again.
+    /// True: only the reserved space is left on the disk, so puts are refused. False: space is available again.
     case diskFull(Bool)
     /// The health of this node has changed.
     case health(NodeHealth)
@@ -142,7 +142,7 @@ package enum NodeEvent: Hashable, Sendable {
     case accessMode(AccessMode)
     /// A user's permissions or credentials have changed, so the user's connections must be checked again.
     case user(UserName, isEnabled: Bool)
-    /// The values of these keys have expired. One of their owners reports this.
+    /// The values of these keys have expired. One owner of each key reports the event.
     case expired([ObjectName])
     /// These tombstones may now be removed. Afterward, no evidence remains that their keys were ever written.
     case collecting([TombstoneMark])
@@ -152,7 +152,7 @@ package enum NodeEvent: Hashable, Sendable {
     /// The local record of a key has changed and now has this digest. Reported after `NodeInput.reportStored`.
     /// `unindexedExpiry` is the expiry time of a key with siblings, for which there may be no `expired` event.
     case stored(ObjectName, digest: UInt64, unindexedExpiry: WallTime?)
-    /// A human-readable message about another region.
+    /// The name of another region, and a human-readable message about it.
     indirect case region(String, String)
     /// A region was linked or removed, or an attempt to link one has ended.
     indirect case linkChanged(LinkChange)

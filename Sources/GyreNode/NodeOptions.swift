@@ -51,7 +51,7 @@ package struct NodeOptions: Sendable {
     package var tickInterval = TimeSpan.milliseconds(10)
     /// How often the membership protocol runs its timers.
     package var membershipTickInterval = TimeSpan.milliseconds(50)
-    /// Dots are leased on disk in blocks of this many.
+    /// The number of dot counters that are reserved on disk at a time.
     package var leaseBlock: UInt64 = 1 << 17
     /// The minimum time before a slow read is hedged, that is, sent to an additional replica.
     package var hedgeDelayLeast = TimeSpan.milliseconds(10)
@@ -63,23 +63,24 @@ package struct NodeOptions: Sendable {
     package var requestLogMax = 16_384
     /// How long a finished write is remembered.
     package var requestLogAge = TimeSpan.seconds(10)
-    /// A forwarded request is resent once, after half its timeout. A write is resent no later than this, so that its
-    /// coordinator still recognizes it as a duplicate.
+    /// A forwarded request is resent once, after half its timeout. This is the longest delay before a write is resent,
+    /// so that its coordinator still recognizes it as a duplicate.
     package var resendMost = TimeSpan.milliseconds(500)
     /// How long a node may write an object after reading it under a lock.
     package var lockLease = TimeSpan.milliseconds(1_500)
     /// How long a restarted node waits before it grants locks. This exceeds the lock lease of every software version,
     /// so that earlier lock holders can finish their writes.
     package var lockFarewell = TimeSpan.milliseconds(2_200)
-    /// The maximum number of corrupt records that are healed concurrently.
+    /// The maximum number of corrupt records that are healed (rewritten from other replicas) concurrently.
     package var healsMax = 64
-    /// How long one attempt to heal waits for all other replicas.
+    /// How long an attempt to heal a corrupt record waits for all other replicas.
     package var healTimeout = TimeSpan.seconds(2)
     /// Whether fallback nodes replace unreachable owners (sloppy quorum, Dynamo §4.6).
     package var isSloppy = true
     /// The `--strict-redis` option; nil if it is not set. It applies only until the cluster has stored a choice.
     package var isRedisStrict: Bool?
-    /// The maximum number of answered writes that still wait for replicas. Further writes leave a hint immediately.
+    /// The maximum number of writes that still wait for replicas after their client was answered. Above it, a write
+    /// stops waiting and stores hints for those replicas.
     package var answeredMax = 4_096
     /// The maximum total size of the records of answered writes that still wait for replicas.
     package var answeredBytesMax = 64 << 20
@@ -142,7 +143,7 @@ package struct NodeOptions: Sendable {
 package struct NodeCounters: Sendable, Equatable {
     /// Puts and deletes coordinated here that were stored.
     package var writesStored: UInt64 = 0
-    /// Puts and deletes coordinated here that missed W.
+    /// Puts and deletes coordinated here that fewer than W replicas acknowledged.
     package var writesUnknown: UInt64 = 0
     /// Gets coordinated here that were answered.
     package var readsAnswered: UInt64 = 0
@@ -183,7 +184,7 @@ package struct NodeCounters: Sendable, Equatable {
     package var fallbacks: UInt64 = 0
     /// Hints made durable here.
     package var hintsKept: UInt64 = 0
-    /// Hints refused because the limit of bytes was reached.
+    /// Hints refused because the size limit for stored hints was reached.
     package var hintsRefused: UInt64 = 0
     /// Merkle leaves that were found to be wrong and were rebuilt.
     package var leavesCorrected: UInt64 = 0
@@ -201,7 +202,7 @@ package struct NodeCounters: Sendable, Equatable {
     package var exchangesInSync: UInt64 = 0
     /// Exchanges led by this node that failed.
     package var exchangesFailed: UInt64 = 0
-    /// Bytes of exchanges led by this node, both directions.
+    /// Bytes sent and received in exchanges led by this node.
     package var exchangeBytes: UInt64 = 0
     /// Objects repaired by exchanges that this node led.
     package var keysRepaired: UInt64 = 0
@@ -211,7 +212,7 @@ package struct NodeCounters: Sendable, Equatable {
     package var hintsDelivered: UInt64 = 0
     /// Transactions coordinated here that were committed.
     package var transactionsCommitted: UInt64 = 0
-    /// Transactions that this node has decided by a recovery.
+    /// Transactions whose outcome this node has decided in a recovery.
     package var transactionsRecovered: UInt64 = 0
     /// Transactions that were too large, and ran in parts.
     package var transactionsSplit: UInt64 = 0
@@ -219,7 +220,7 @@ package struct NodeCounters: Sendable, Equatable {
     package var transactionsNotAtomic: UInt64 = 0
     /// Open transactions that plain reads and writes have stopped waiting for.
     package var transactionsBypassed: UInt64 = 0
-    /// Batches of `SET`s of strict keys that took the lock instead of the short path.
+    /// Batches of `SET`s of strict keys that had to lock their key before the write.
     package var strictLockedSets: UInt64 = 0
     /// Gets of strict keys that took the lock, because the owners differed or were changing.
     package var strictLockedReads: UInt64 = 0
@@ -230,7 +231,7 @@ package struct NodeCounters: Sendable, Equatable {
 
     package init() {}
 
-    /// Names and values, in a fixed order.
+    /// The name and value of each counter, in a fixed order.
     package var named: [(name: String, value: UInt64)] {
         [
             ("checkpoints_refused", self.checkpointsRefused), ("corrupt_records", self.corruptRecords),

@@ -1,7 +1,7 @@
 package import GyreBase
 import GyreMembership
 
-/// The settings that an operator may change while a node runs. Pure value.
+/// The settings that an operator may change while a node runs.
 package struct Tuning: Hashable, Sendable {
     /// See `NodeOptions.slowThreshold`.
     package var slowThreshold: TimeSpan?
@@ -10,7 +10,7 @@ package struct Tuning: Hashable, Sendable {
     /// The approximate interval at which each partition is compared with each other owner. If it is nil, partitions are
     /// compared only on request.
     package var antiEntropyInterval: TimeSpan?
-    /// How long one pass of the scrub takes.
+    /// How long one pass of the scrub, the background scan of all stored data, takes.
     package var scrubPeriod: TimeSpan
     /// See `NodeOptions.holdsFormat`.
     package var holdsFormat: Bool
@@ -56,7 +56,7 @@ extension NodeOptions {
 
 /// Changes settings while the node runs.
 extension Node {
-    /// Applies new settings, and ends the pauses that were computed from the old ones.
+    /// Applies new settings, and ends the pauses of background work that were computed from the old settings.
     mutating func tune(_ tuning: Tuning) {
         let former = self.options
         self.options.tune(tuning)

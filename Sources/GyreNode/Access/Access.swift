@@ -218,7 +218,7 @@ extension Node {
             self.send(node, .access(.records([record], wantsRest: false)))
         }
         if case .user(let user) = record { self.answerAccess(target, user.name) } else { self.answerAccess(target) }
-        // This comes after the answer, because it closes the connections of a user that has disabled itself.
+        // Report after the answer, because the report closes the connections of a user that has disabled itself.
         self.reportAccess([record], since: before)
     }
 

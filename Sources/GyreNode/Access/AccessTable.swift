@@ -26,7 +26,7 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     let leastMode: AccessMode
     /// The mode in force on this node: the stricter of `leastMode` and the cluster's mode.
     package private(set) var mode: AccessMode
-    /// The dictionary's order never affects behavior.
+    /// The rights of each user, including removed users. The dictionary's order never affects behavior.
     private var rights: [UserName: UserRights] = [:]
 
     /// The records, sorted by name, at most `AccessRecord.countMax`.

@@ -1,24 +1,26 @@
 package import GyreBase
 
-/// The state with which a node decides when its author ID must change (docs/internals/causality.md).
+/// The state with which a node decides when its author ID, the ID in its dots, must change
+/// (docs/internals/causality.md).
 struct AuthorState {
     /// Whether the node has yet to decide if it keeps the author ID that it found on its disk.
     var isUndecided = false
-    /// The author ID that is stored on disk while the node is undecided. No dot has used it.
+    /// An unused author ID that is stored on disk in place of the current ID while `isUndecided` is true.
     var standby: NodeID?
-    /// When the node stops waiting for confirmations.
+    /// When the node stops waiting for other members to confirm that its disk is not an old copy.
     var decideAt = Instant.distantFuture
     /// The number of writes of a new author ID that the disk has not completed.
     var unsyncedCount = 0
-    /// Whether the author ID or the lease number has yet to be published.
+    /// Whether the author ID or the lease number (`DotSource.ceiling`) has yet to be published to other members.
     var mustPublish = false
     /// The author ID before the last renewal.
     var previous: NodeID?
-    /// The keys that were written since a heal renewed the author ID.
+    /// The keys that were written since the replacement of a corrupt record last renewed the author ID.
     var written = WrittenKeys()
     /// Whether the write that is being admitted must not be delegated again.
     var isTakingBack = false
-    /// The longest recently written context: its number of entries, its key's token, and when its warning ends.
+    /// The longest recently written causal context: its number of entries, its key's token, and when `gyre status`
+    /// stops warning about it.
     var longContext = (entries: 0, token: Token(rawValue: 0), until: Instant.start)
     private var random: SeededRandom
 

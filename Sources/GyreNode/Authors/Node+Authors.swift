@@ -6,7 +6,10 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Switches to a new author ID whenever the disk may have lost a dot of the current one (docs/internals/causality.md).
+/// Switches to a new author ID whenever the disk may have lost a dot of the current ID (docs/internals/causality.md).
+///
+/// The lease number (`DotSource.ceiling`) rises as the disk is written. After a restart, members *confirm* the disk by
+/// comparing that number with the one that they remember, which reveals a disk that was restored from an old copy.
 extension Node {
     /// How long after its first contact a node withholds its lease number while it waits for members to confirm its
     /// disk.
@@ -23,7 +26,8 @@ extension Node {
         if self.authors.isUndecided { self.decideAuthor(mayWait: false) }
         var dots = [Dot(node: self.dots.author, counter: self.dots.unissued)]
         guard 3 * self.membership.members.count <= VersionVector.actorsMax else { return VersionVector(dots) }
-        // A restored disk does not know the last dot of an earlier ID, but no dot can follow once the new ID is synced.
+        // A restored disk does not know the last dot of an earlier ID. Once the new ID is synced, an earlier ID issues
+        // no more dots, so the cutoff can cover all its counters.
         let end = self.authors.unsyncedCount == 0 ? UInt64.max : self.dots.unissued
         for author in [self.me, self.authors.previous ?? self.me] where author != self.dots.author {
             dots.append(Dot(node: author, counter: end))
@@ -99,7 +103,8 @@ extension Node {
 
     // MARK: - Heals
 
-    /// Renews the author ID before a heal, unless the corrupt record cannot have contained a dot with that ID.
+    /// Renews the author ID before a corrupt record is replaced, unless the record cannot have contained a dot with
+    /// that ID.
     ///
     /// Such a dot may now exist only in a hint, and the context of a later write would wrongly cover it.
     mutating func renewAuthor(before heal: HealOperation) {
@@ -112,7 +117,8 @@ extension Node {
         self.authors.written.reset()
     }
 
-    /// Marks the key of a prepared record as written if the record may contain a dot that this node sent with its lock.
+    /// Adds the key of a transaction's prepared record to `authors.written` if the record may contain a dot of this
+    /// node.
     mutating func noteAuthor(ofPrepared one: NamedRecord) {
         guard self.authors.written.isRecording else { return }
         // A record that cannot be decoded counts as written.

@@ -1,10 +1,11 @@
 import GyreBase
 import GyreMessages
 
-/// Keeps plain `SET`s without ballots in order while they are delegated.
+/// Keeps plain `SET`s without ballots in order while they are delegated to another owner (`Node+LongContexts.swift`).
 ///
-/// Pipelined `SET`s of one key normally stay in order because they reach one disk in order. Once that disk refuses one
-/// because of a long context, they go through the key's `SetQueue`, which has only one write in flight.
+/// Pipelined `SET`s of one key normally stay in order because they reach one disk in order. Once that disk refuses a
+/// `SET` because the key's causal context is too long, they go through the key's `SetQueue`, which has only one write
+/// in flight.
 extension Node {
     /// Whether later `SET`s of the same pipeline may be in flight together with this write.
     private static func mayBePipelined(_ write: WriteRequest, _ target: ReplyTarget) -> Bool {

@@ -6,7 +6,8 @@ import GyreStorage
 
 /// Limits the growth of a long causal context by delegating writes to an owner whose author ID is already in it.
 extension Node {
-    /// `gyre status` warns for this long after a write to a key whose context has reached half of the limit.
+    /// `gyre status` warns for this long after a write to a key whose context has half of `VersionVector.actorsMax`
+    /// entries.
     private static let longContextWarningSpan = TimeSpan.seconds(600)
 
     /// Whether another owner could coordinate the write instead of this node.

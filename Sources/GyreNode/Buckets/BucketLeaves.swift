@@ -2,7 +2,8 @@ package import GyreBase
 package import GyreMerkle
 package import NIOCore
 
-/// The number of live keys that a set of buckets has in one leaf. It is packed into 32 bits that sort by set and leaf.
+/// The number of live keys that a set of buckets (see `BucketSets`) has in one Merkle leaf. It is packed into 32 bits
+/// that sort by set and leaf.
 struct LeafCount: Hashable, Sendable {
     /// A count saturates at this value, which means "many", and stays there until the leaf is scanned.
     static let countMax = 1_023
@@ -197,7 +198,7 @@ package struct BucketLeaves: Sendable {
         let place = LeafCount(set: set, leaf: leaf, count: 0).place
         let index = self.index(of: place, in: partition)
         guard index < self.counts[partition].count, self.counts[partition][index].place == place else {
-            // It does not matter which keys moved to the crowd, as long as the two sets together count all of them.
+            // Decrement `BucketSets.crowd` instead. Only the sum of its count and the count of `set` matters.
             if set != BucketSets.crowd, self.sets.isCrowded[set] {
                 self.remove(leaf, of: partition, from: BucketSets.crowd)
             }
@@ -220,8 +221,8 @@ package struct BucketLeaves: Sendable {
         for count in before { self.sets.shrink(count.set) }
     }
 
-    /// If the partition has too many counts, merges the sets with the most leaves into the crowd until a quarter of the
-    /// space is free. The index is least selective for those sets.
+    /// If the partition has too many counts, merges the sets with the most leaves into `BucketSets.crowd` until a
+    /// quarter of `countsMax` is free. The index saves the fewest reads for those sets.
     private mutating func makeRoom(in partition: Int) {
         guard self.counts[partition].count > self.countsMax else { return }
         var sizes: [(set: Int, count: Int)] = []

@@ -86,7 +86,7 @@ extension BucketLeaves {
             let count = try rest.readNumber(below: LeafCount.countMax + 1)
             guard next > place, next < end, count > 0 else { throw .invalid(field: "leaves count") }
             let entry = LeafCount(set: next >> 10, leaf: next & 1_023, count: count)
-            // A dedicated set that belongs to no bucket would never be read.
+            // Reject counts of a dedicated set that belongs to no bucket, because no listing would read them.
             guard !BucketSets.own.contains(entry.set) || self.sets.names[entry.set] != nil else {
                 throw .invalid(field: "leaves set")
             }

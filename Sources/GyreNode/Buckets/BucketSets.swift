@@ -19,7 +19,7 @@ struct BucketSets: Sendable {
     private var free = Array(Self.own.reversed())
     /// For each set, the number of leaves in which it has keys.
     private(set) var sizes = [Int](repeating: 0, count: Self.shared.upperBound)
-    /// For each set, whether some of its keys may be counted in the crowd.
+    /// For each set, whether some of its keys may be counted in the set `crowd`.
     private(set) var isCrowded = [Bool](repeating: false, count: Self.shared.upperBound)
 
     /// The set that counts the keys of `bucket`, if it has any.
@@ -44,7 +44,7 @@ struct BucketSets: Sendable {
         self.releaseIfUnused(set)
     }
 
-    /// Records that keys of `set` have moved to the crowd.
+    /// Records that keys of `set` have moved to the set `crowd`.
     mutating func noteCrowded(_ set: Int) { self.isCrowded[set] = true }
 
     /// Assigns a dedicated set to `bucket` while a document is loaded. Returns false if the set is not free or the

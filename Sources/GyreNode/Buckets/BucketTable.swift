@@ -21,7 +21,7 @@ package struct BucketTable: Equatable, Sendable, GossipedRecords {
     package static let recordsMax = 1_024
 
     private var known = RecordTable<BucketRecord>()
-    /// Used only for lookups, so the dictionary's order cannot affect behavior.
+    /// The properties by bucket name. The dictionary is never iterated, so its order cannot affect behavior.
     private var properties: [ByteBuffer: BucketProperties] = [:]
 
     /// The records, sorted by name, at most `BucketRecord.countMax`.

@@ -112,7 +112,7 @@ extension Node {
                 target, .failed(.badRequest("cannot change the bucket: its version counter is at the maximum")))
         }
         let record = known.changed(to: properties, version: BucketVersion(counter: counter, node: self.me))
-        // This format is adopted only after all nodes in all regions are known to read it.
+        // Versions per property need `.regionReplay`, which is adopted only once all nodes in all regions read it.
         self.keepChange(self.hasAdopted(.regionReplay) ? record : record.withoutPropertyVersions, target)
     }
 

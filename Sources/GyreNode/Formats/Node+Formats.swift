@@ -96,9 +96,10 @@ extension Node {
         return self.allMembersHaveAdopted(format)
     }
 
-    /// Adopts the newest automatic format that the cluster allows.
+    /// Adopts the newest format in `FormatVersion.automatic` that the cluster allows.
     ///
-    /// These formats are adopted before their first use, because a node may be down by then.
+    /// These formats are adopted in advance, because adoption needs every member, and one may be down when the format
+    /// is first used.
     mutating func adoptAutomaticFormats() {
         for format in FormatVersion.automatic.reversed() {
             guard !self.hasAdopted(format) else { return }
@@ -108,7 +109,8 @@ extension Node {
 
     /// Adopts the newest automatic format that all founders of a new cluster read.
     ///
-    /// A new cluster has no earlier version to go back to, so neither a hold nor a member that is down prevents this.
+    /// A new cluster has no earlier version to go back to, so neither `hold-format` nor a member that is down prevents
+    /// this.
     mutating func adoptFoundingFormat(with founders: [NodeID]) {
         guard founders.allSatisfy({ self.membership.record(of: $0) != nil }),
             let format = FormatVersion.automatic.last(where: { self.allMembersRead($0) })

@@ -55,7 +55,7 @@ struct HealthMonitor {
     var diskMovedAt: Instant
     /// Whether the disk has yet to answer the request that checks it.
     var isCheckingDisk = false
-    /// The latest time since which this node has heard from enough nodes for a read.
+    /// Enough nodes for a read have each sent this node a message at or after this time.
     var heardEnoughAt: Instant
 
     private var slowSince: Instant?
@@ -114,7 +114,7 @@ struct HealthMonitor {
         if fault == nil, now < self.recoversAt { fault = .recovering }
         self.faultSince = fault == nil ? nil : self.faultSince ?? now
         let hasWaited = self.faultSince.map { now.since($0) >= Self.reactionDelay } ?? false
-        // Nodes that recover together must not begin to shed clients when the first ones are healthy again.
+        // Never begin shedding during recovery, or nodes that recover together would shed once some are healthy.
         let mayShed = fault != .recovering || self.health.shedsClients
         self.health = NodeHealth(
             fault: fault, shedsClients: fault == .isolated || hasWaited && mayShed && !self.isClusterImpaired)

@@ -48,7 +48,7 @@ extension Node {
         self.monitor.diskMovedAt = self.now.instant
     }
 
-    /// Finds the latest time since which this node has heard from enough nodes for a read.
+    /// Advances `heardEnoughAt` to the latest time since which R − 1 peers have each sent a message.
     private mutating func noteHeardPeers() {
         let needed = min(self.quorum.reads, self.ring.members.count) - 1
         guard needed > 0, !self.isNoMember else {
@@ -60,8 +60,8 @@ extension Node {
         self.monitor.heardEnoughAt = times.sorted()[times.count - needed]
     }
 
-    /// The slowness that a majority of the peers that send requests report about this node. At least two must report
-    /// it.
+    /// Returns the slowness that peers report about this node. It is empty unless at least two peers, and a majority of
+    /// those that recently sent requests, report slowness.
     private func reportOfMostPeers() -> SlownessReport {
         let now = self.now.instant
         var askers = 0

@@ -75,7 +75,7 @@ extension Node {
         for index in self.peers.watch.peers.indices where self.peers.watch.peers[index].isActive {
             guard self.peers.watch.peers[index].debt > 0 else { continue }
             let peer = self.peers.watch.peers[index]
-            // The answer also shows whether a late read was only lost.
+            // Also probe a peer with a late read. The probe's answer shows whether that read was merely lost.
             let isReadLate = peer.timers[RequestClass.read.rawValue].delay(at: now) > PeerWatch.lateLeast
             guard peer.isSlow || isReadLate, now >= peer.nextProbeAt, let name = peer.probeName,
                 self.isReachable(peer.node)

@@ -16,7 +16,7 @@ struct SlownessReport: OptionSet {
 
 /// The measured speed of one connected peer, and that peer's reports about this node.
 struct WatchedPeer {
-    /// The debt (see `RequestTimer.debt`) at which a peer counts as slow. It stays slow until the debt is zero.
+    /// The accumulated lateness (`RequestTimer.debt`) at which a peer counts as slow. It stays slow until that is zero.
     private static let slowDebt: Int64 = 200_000_000
     /// The debt at which a peer is told that it is slow, if it was also late within `lateMemory`.
     private static let reportedDebt: Int64 = 600_000_000

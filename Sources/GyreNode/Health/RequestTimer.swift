@@ -26,8 +26,8 @@ struct RequestTimer {
     private var samples: [Sample] = []
     private var nextSampleAt = Instant.start
     private var mean: Int64 = 0
-    /// The latencies of the last two rounds. A round begins with a request that was sent after the previous round
-    /// began.
+    /// The lowest latency in each of the last two rounds. A new round begins with the answer to a request that was sent
+    /// after the previous round began.
     private var latestRound: Int64 = 0
     private var previousRound: Int64 = 0
     private var roundBeganAt = Instant.start

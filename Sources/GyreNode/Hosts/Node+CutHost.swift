@@ -27,13 +27,13 @@ extension Node: CutHost {
 }
 
 extension Node {
-    /// The number of views that are open for backups.
+    /// The number of snapshots of the store that are open for backups.
     package var openViewCount: Int { self.cuts.openViewCount }
 
-    /// Whether the node is holding back its disk's replies to writes.
+    /// Whether the node is delaying its disk's replies to writes while a backup takes a consistent cut.
     package var isHoldingForCut: Bool { self.cuts.isHolding }
 
-    /// Processes the replies that a cut no longer holds back.
+    /// Processes the disk replies that were delayed for a backup's cut.
     mutating func finishCutWork() {
         for reply in self.cuts.finishWork(&self) {
             self.onStorage(reply)

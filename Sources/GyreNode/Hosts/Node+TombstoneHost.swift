@@ -23,7 +23,7 @@ extension Node: TombstoneHost {
         } + self.regions.remotes.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
     }
 
-    /// A hash of the members and the ring state. It includes the banned nodes, because their messages are ignored.
+    /// A hash of the members and the ring state. It covers removed nodes too, because their messages are ignored.
     var regionView: UInt64 {
         self.membership.members.reduce(self.ringChange.state.hash) { hash, record in
             StableHash.xxh3(record.node.rawValue, seed: hash &+ (record.state == .removed ? 1 : 0))
@@ -64,13 +64,14 @@ extension Node: TombstoneHost {
             }
             return nil
         }
-        // A write that joins siblings aborts a `WATCH`, so a key with only hidden numbers to remove waits longer.
+        // Rewriting a key aborts a `WATCH`, so wait longer if it would only drop the tallies of removed fields.
         let hasOnlyHidden = !isDropped && siblings.versions.count == 1
         guard siblings.hasRested(at: hasOnlyHidden ? self.collectedBefore(self.now) : self.now.wall),
             self.believesExpiries(of: siblings)
         else { return nil }
         if isDropped { self.noteRemovable(siblings) }
-        // A client that watches a missing key knows only its context, so the mark is a digest of the context.
+        // A client that watches a missing key knows only its context, so identify the tombstone by the context's
+        // digest.
         let mark =
             isDropped ? RecordDigest(of: Siblings(context: siblings.context, sorted: []).encoded, name: name) : digest
         return RoundEntry(
@@ -79,7 +80,7 @@ extension Node: TombstoneHost {
     }
 
     mutating func tryToJoinSiblings(of entry: RoundEntry, isLedHere: Bool) -> Bool {
-        // Only one region joins the siblings. Otherwise the results would be siblings again.
+        // Only one region merges the siblings. Otherwise the results of the merges would be siblings again.
         let home = self.buckets.table.properties(of: entry.name.bucket)?.home
         guard home.map({ $0.region == self.regions.name }) ?? isLedHere,
             self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me

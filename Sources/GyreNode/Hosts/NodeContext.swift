@@ -5,9 +5,10 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// The parts of the node that every mechanism may use. Each mechanism's host protocol adds its specific needs.
+/// The parts of the node that every component, such as `HintedHandoff`, may use. Each component's host protocol adds
+/// its specific needs.
 ///
-/// Calls are synchronous, so effects keep their order. A call into the host can reenter the mechanism.
+/// Calls are synchronous, so effects keep their order. A call into the host can reenter the component.
 protocol NodeContext: ~Copyable {
     var now: Now { get }
     var me: NodeID { get }
@@ -28,7 +29,7 @@ protocol NodeContext: ~Copyable {
     mutating func send(_ node: NodeID, _ message: PeerMessage)
     mutating func answer(_ target: ReplyTarget, _ response: ClientResponse)
     mutating func event(_ event: NodeEvent)
-    /// Returns a tag for a storage request, whose reply the node will pass to the owner of `work`.
+    /// Returns a tag for a storage request. The node passes the reply to the component that handles `work`.
     mutating func diskTag(_ work: DiskWork) -> StorageTag
     mutating func store(_ request: StorageRequest)
 }

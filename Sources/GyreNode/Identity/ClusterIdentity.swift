@@ -39,7 +39,7 @@ struct ClusterIdentity {
 }
 
 extension NodeOptions {
-    /// The membership options, with the seed rule that follows from N and the seeds.
+    /// The membership options, with the `SeedRule` that follows from N and `hasSharedSeedName`.
     var membershipWithSeedRule: MembershipOptions {
         var options = self.membership
         let replicas = self.quorum.replicas

@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// Why a node sends nothing to a peer that it has dialled.
+/// A difference in cluster IDs that prevents a node from sending messages to a peer that it has dialed.
 package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
     /// The two nodes belong to different clusters.
     case different(own: ClusterID, peer: ClusterID)
@@ -11,7 +11,7 @@ package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
     /// This node has no cluster ID, and may not adopt the peer's.
     case notAdopted(peer: ClusterID)
 
-    /// For the log and for `gyre status`.
+    /// An explanation for the log and for `gyre status`.
     package var description: String {
         switch self {
         case .different(let own, let peer):

@@ -3,10 +3,10 @@ package import GyreMembership
 package import GyreMessages
 import GyreRing
 
-/// How a node gets its cluster ID, and which peers it talks to (docs/internals/membership.md#cluster-identity).
+/// Determines a node's cluster ID, and which peers it may talk to (docs/internals/membership.md#cluster-identity).
 ///
-/// A peer connection carries messages one way, so only the dialling node checks. Its shell delivers
-/// `NodeInput.welcomed`, and then opens the link unless `mismatch(with:)` objects.
+/// A peer connection carries messages one way, so only the dialing node compares the IDs. Its shell delivers
+/// `NodeInput.welcomed`, and then uses the connection if `mismatch(with:)` returns nil.
 extension Node {
     /// The ID of this node's cluster; nil until it has founded or joined one, and during an upgrade from a version
     /// without IDs.
@@ -21,7 +21,8 @@ extension Node {
         return nil
     }
 
-    /// Why nothing may be sent to the node that answered with `welcome`; nil if the IDs are equal or both are missing.
+    /// Compares this node's cluster ID with the ID in `welcome`. Returns nil if they are equal or both are missing.
+    /// Otherwise nothing may be sent to that peer.
     package func mismatch(with welcome: Welcome) -> ClusterMismatch? {
         switch (self.clusterID, welcome.clusterID) {
         case (nil, nil): nil
@@ -76,8 +77,8 @@ extension Node {
         }
     }
 
-    /// Takes the ID of the cluster that `ring` describes. Other peers were accepted without a check, so they must
-    /// connect again.
+    /// Takes the ID of the cluster that `ring` describes. Peers outside that ring were accepted without an ID check, so
+    /// they must connect again.
     private mutating func adopt(_ id: ClusterID, listedIn ring: RingState) {
         let participants = ring.participants
         if ring.version == 0 { self.adoptFoundingFormat(with: participants) }

@@ -1,6 +1,6 @@
 import GyreMembership
 
-/// What `gyre status` says about a node that has no cluster yet, in addition to `awaitedSeeds`.
+/// The details that `gyre status` shows for a node that has no cluster yet, in addition to `awaitedSeeds`.
 extension Node {
     /// Whether the node would found a cluster with its seeds. A node that has `formsCluster` off or has lost its store
     /// can only join one.
@@ -9,7 +9,7 @@ extension Node {
             && self.membership.me.replaces == nil
     }
 
-    /// The number of founders that a shared seed name requires. Nil once that many nodes have met.
+    /// The minimum number of founders, which `hasSharedSeedName` raises. Nil once that many nodes have met.
     package var awaitedFounderCount: Int? {
         guard !self.isFormed, case .majority(let foundersMin) = self.options.membershipWithSeedRule.seedRule else {
             return nil

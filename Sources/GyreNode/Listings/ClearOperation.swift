@@ -9,7 +9,7 @@ struct ClearOperation {
     static let countMax = 64
     /// The maximum number of concurrent deletes for one page.
     static let deletesMax = 128
-    /// A silent owner is excluded after the remaining timeout divided by this number.
+    /// An owner is excluded if it does not answer within the remaining timeout divided by this number.
     static let roundTimeoutDivisor: Int64 = 4
 
     /// The operation's current phase.
@@ -19,7 +19,8 @@ struct ClearOperation {
         case fixing(Moment, isDateFixed: Bool)
         /// The owners list their objects up to the token `last`. They must answer before `ends`.
         case listing(ClearRequest, last: Token, ends: Instant)
-        /// The page had nothing to delete. Key counts are collected until `ends`, to skip what is empty after `next`.
+        /// The page had nothing to delete. Key counts are collected until `ends`, to skip empty partitions after
+        /// `next`.
         case counting(ClearRequest, next: ListPosition, ends: Instant)
         /// The listed keys are being deleted. The next page begins at `next`.
         case deleting(ClearRequest, next: ListPosition?)
@@ -54,8 +55,8 @@ struct ClearOperation {
         guard self.sent < self.victims.count, self.failure == nil else { return false }
         var window = Self.deletesMax
         if case .locked = self.victims[self.sent].way {
-            // On busy owners, a full burst of locks can time out together, and every retry of the page would do the
-            // same.
+            // Raise the number of concurrent locks gradually. On busy owners, a full burst of locks can time out
+            // together, and every retry of the page would do the same.
             let completed = self.sent - self.pending
             window = min(window, Self.deletesMax / 8 + completed / 2)
         }
@@ -68,7 +69,7 @@ struct ClearVictim {
     enum Way {
         /// A plain delete, whose context covers the versions to remove and everything that they replaced.
         case delete(VersionVector)
-        /// An end mark supersedes the heads that were listed.
+        /// An end mark that supersedes the listed versions.
         case endMark(after: Siblings)
         /// Locks and rereads a strict key, counter or collection. Otherwise a concurrent update could preserve the old
         /// content.

@@ -11,10 +11,10 @@ import NIOCore
 /// Like a listing, a clear keeps no state between requests. The client obtains the cutoff and then requests one page at
 /// a time from any node. An owner of the page's first partition processes it as many concurrent ordinary deletes.
 extension Node {
-    // MARK: - The moment
+    // MARK: - The cutoff
 
-    /// Answers a request for a cutoff. A client receives one for the whole cluster. A peer receives this node's own,
-    /// after the local clock has advanced past `date`.
+    /// Answers a request for a cutoff. A client receives a cutoff for the whole cluster. A peer receives the cutoff for
+    /// this node's writes, after the local clock has advanced past `date`.
     mutating func tellMoment(after date: HybridTime?, _ target: ReplyTarget, timeout: TimeSpan) {
         if let failure = self.refusalToClear { return self.answer(target, .failed(failure)) }
         if case .peer = target {
@@ -79,7 +79,7 @@ extension Node {
         let deadline = self.deadline(after: timeout)
         if case .peer = target {
         } else {
-            // First owners are spread evenly over the nodes, so all nodes share the work.
+            // Prefer the partition's first owner. First owners are spread evenly, so all nodes share the work.
             let owners = self.ring.owners(of: self.ring.partition(of: request.from.first)).filter {
                 self.isReachable($0)
             }
@@ -96,7 +96,7 @@ extension Node {
     private var refusalToClear: Failure? {
         mutating get {
             if self.isNoMember { return .notMember }
-            // A clear skips keys that appear expired, and they would reappear when the clock is corrected.
+            // A clear skips keys that appear expired. With a wrong clock, they would reappear once it is corrected.
             if self.isTimeDisputed { return .clocksDisagree }
             guard self.allMembersRead(.tombstoneGC) else {
                 return .badRequest(
@@ -172,7 +172,7 @@ extension Node {
     /// Ends a page that had nothing to delete, after requesting key counts if that is likely to save messages.
     private mutating func endEmptyPage(_ index: Int, _ request: ClearRequest, next: ListPosition?) {
         let last = request.end.map { Token(rawValue: $0.first.rawValue - 1) } ?? Token(rawValue: .max)
-        // The counts omit values that the merge rules hide, which would be visible again with `conflicts=siblings`.
+        // Key counts omit values that `lww` hides. A clear must delete them, or `conflicts=siblings` would show them.
         let mayHideValues = self.mergesByRules(in: request.bucket) && !BucketName.isRedisDatabase(request.bucket)
         let leftOut = self.clears[index].leftOut
         guard let next, !mayHideValues,
@@ -185,7 +185,7 @@ extension Node {
         self.requestKeyCounts(of: request.bucket, from: plan.peers, tag: tag, timeout: roundTimeout)
     }
 
-    /// A node has answered the request for its key counts.
+    /// Handles a node's answer to the request for its key counts.
     mutating func onCountedToClear(from node: NodeID, _ index: Int, _ counts: KeyCounts?) {
         self.clears[index].emptyPartitions?.take(counts, from: node)
         if self.clears[index].emptyPartitions?.isComplete ?? false { self.endCounting(index) }

@@ -12,7 +12,7 @@ struct ListPage {
 /// The merged result of all owners' answers for one object.
 struct ListFinding {
     let name: ObjectName
-    /// Whether it has a value that has not expired.
+    /// Whether the object has a value that has not expired.
     let isLive: Bool
     /// A bit set of the pages that contain the object. Each owner contributes at most two pages.
     let pages: UInt64
@@ -29,7 +29,7 @@ struct ListOperation {
     static let roundsMax = 64
     /// The total size of the names at which a page is returned even if it has fewer names than requested.
     static let bytesMax = 2 << 20
-    /// A silent owner is excluded after the client's timeout divided by this number.
+    /// An owner is excluded if it does not answer within the client's timeout divided by this number.
     static let roundTimeoutDivisor: Int64 = 4
 
     let target: ReplyTarget
@@ -39,7 +39,7 @@ struct ListOperation {
     let deadline: Instant
     /// How long a round may take before silent owners are excluded.
     let roundTimeout: TimeSpan
-    /// The position that the listing has reached. All token groups before it have been examined.
+    /// The position that the listing has reached. All keys before it have been examined.
     var position: ListPosition
     /// The names collected so far.
     var names: [ByteBuffer] = []
@@ -80,7 +80,7 @@ struct ListOperation {
                 let group = ListPosition(of: finding.name.token)
                 guard groups.last != group else { continue }
                 guard groups.count < ListQuestion.entriesMax else {
-                    // The rest is left to the next round.
+                    // The request is full, so the remaining keys are left to the next round.
                     self.pages.append(ListPage(node: page.node, entries: [], next: group))
                     break
                 }

@@ -30,7 +30,7 @@ extension Node {
 
     private mutating func refusal(of request: ListRequest, for target: ReplyTarget) -> Failure? {
         if self.isNoMember { return .notMember }
-        // A survey shows expired keys too, so it does not depend on the time.
+        // The listing of a `ClusterSurvey` includes expired keys, so it does not depend on the time.
         if self.isTimeDisputed, !target.isSurvey { return .clocksDisagree }
         if self.lists.count >= ListOperation.countMax || self.inFlight >= self.options.inFlightMax {
             return .overloaded
@@ -153,7 +153,7 @@ extension Node {
 
     /// Requests the key counts of all nodes before the next round, if that is likely to save messages.
     private mutating func continueAfterEmptyRound(_ operation: ListOperation) {
-        // A survey also needs expired values and delete markers, which are not counted.
+        // A `ClusterSurvey` also needs expired values and delete markers, which the key counts omit.
         guard let bucket = operation.request.bucket, !operation.target.isSurvey, !operation.hasPlannedKeyCounts else {
             return self.nextRound(operation)
         }
@@ -170,7 +170,7 @@ extension Node {
         self.requestKeyCounts(of: bucket, from: plan.peers, tag: tag, timeout: operation.roundTimeout)
     }
 
-    /// A node has answered the request for its key counts.
+    /// Handles a node's answer to the request for its key counts.
     mutating func onCountedToList(from node: NodeID, _ index: Int, _ counts: KeyCounts?) {
         guard self.lists[index].waiting.isEmpty else { return }
         self.lists[index].emptyPartitions?.take(counts, from: node)
@@ -223,7 +223,7 @@ extension Node {
                 merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
                 ? Heads(merged.versions, at: self.now.wall).exists
                 : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
-            // A survey includes expired values and end marks, which would win against another cluster's older value.
+            // A `ClusterSurvey` lists expired values and end marks too: they would beat another cluster's older value.
             let isShown = operation.target.isSurvey ? !merged.versions.isEmpty : isLive
             findings.append(ListFinding(name: name, isLive: isShown, pages: pages))
         }

@@ -7,10 +7,10 @@ import NIOCore
 
 /// Finding the partitions that a listing or a clear can skip (docs/ARCHITECTURE.md).
 extension Node {
-    /// Prepares to collect the key counts of `bucket` for `tokens`. Returns nil if listing them is likely to be
+    /// Prepares to collect the key counts of `bucket` for `tokens`. Returns nil if listing those tokens is likely to be
     /// cheaper.
     ///
-    /// The operation ends after about `keysWanted` keys. The caller must pass `peers` to `requestKeyCounts`.
+    /// The caller needs about `keysWanted` more keys. It must pass the returned `peers` to `requestKeyCounts`.
     mutating func planKeyCounts(
         of bucket: ByteBuffer, in tokens: ClosedRange<Token>, keysWanted: Int, leftOut: [NodeID]
     ) -> (empty: EmptyPartitions, peers: [NodeID])? {
@@ -25,7 +25,7 @@ extension Node {
         let saved = own.emptyPartitionsExpected(among: partitions.count, beforeKeys: keysWanted) * own.needed
         guard !peers.isEmpty, saved > peers.count else { return nil }
         var empty = EmptyPartitions(partitions: partitions, own: own, asked: peers)
-        // Peers answer after their prepared transactions have ended. The local counts do not wait for them.
+        // Unlike the peers' counts, the local counts omit prepared transactions, so list the partitions of their keys.
         for part in self.transactions.parts.values {
             for record in part.records where record.name.bucket == bucket { empty.markOccupied(record.name.token) }
         }

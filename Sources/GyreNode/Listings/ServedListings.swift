@@ -6,7 +6,8 @@ import NIOCore
 
 /// The owner's side of a listing.
 extension Node {
-    /// The usual limits of one disk read. If a single token group exceeds them, it is reread with higher limits.
+    /// The usual limits of one disk read. If a single token group (see `ListPosition`) exceeds them, it is reread with
+    /// higher limits.
     private static let pageMax = 1_024
     private static let pageBytesMax = 1 << 20
     private static let groupBytesMax = 8 << 20

@@ -42,8 +42,8 @@ enum OperationKind: UInt64, CaseIterable {
     /// The kind of the operation that has `tag`; nil for tag 0.
     init?(tag: UInt64) { self.init(rawValue: tag >> 60) }
 
-    // The orders in which kinds are expired and failed. They determine the order of effects, so recorded simulator
-    // seeds depend on them. Kinds that are not listed come last.
+    // The order in which the kinds are processed on a tick, and when a peer is lost. It determines the order of
+    // effects, so recorded simulator seeds depend on it. Kinds that are not listed come last.
     fileprivate static let expiryOrder = Self.all(startingWith: [
         .put, .get, .forward, .lock, .heal, .delivery, .exchange, .explain, .list, .clear,
     ])
@@ -103,7 +103,7 @@ extension Node {
     @inline(__always)
     private func load(of kind: OperationKind) -> Int {
         switch kind {
-        // An answered write counts only until the local disk has it.
+        // A write whose client was answered counts only until the local disk has stored it.
         case .put: self.puts.count - self.writes.answered + self.writes.silent
         case .get: self.gets.count
         case .forward: self.forwards.count + self.forwarding.delayedCount
@@ -134,7 +134,7 @@ extension Node {
         case .clear: self.clears.count > 0
         case .transaction: self.transactions.count > 0
         case .explain: self.explains.count > 0
-        // A barrier that moves the homes of buckets has no client.
+        // A barrier that only moves buckets to another home region has no waiting client.
         case .region:
             !self.feeds.isEmpty || self.regions.invitation != nil || self.regions.pendingRemoval != nil
                 || self.regions.barriers.contains(where: \.homes.isEmpty)
@@ -148,8 +148,8 @@ extension Node {
 
     /// The tags of the operations that may still send or store a record that was read or received before now.
     ///
-    /// A tombstone round waits for all of them before this node sends its marker
-    /// (docs/internals/repair.md#garbage-collection).
+    /// A round of tombstone collection waits for all of them before this node sends its marker, the message that tells
+    /// its peers that no older record follows (docs/internals/repair.md#garbage-collection).
     var tagsHoldingRecords: [UInt64] { OperationKind.allCases.flatMap { self.tagsHoldingRecords(of: $0) } }
 
     private func tagsHoldingRecords(of kind: OperationKind) -> [UInt64] {
@@ -164,7 +164,7 @@ extension Node {
         case .served: return self.exchanges.servedTags
         case .lock: return self.locks.allTags
         case .transaction: return self.transactions.underWay.sorted()
-        // Received batches are awaited after the markers. Only the result of their merge is passed on.
+        // Received batches are in `tagsHoldingReceivedRecords`, because only the result of their merge is passed on.
         case .region: return self.regions.fetches.map(\.tag)
         // These carry requests or answers for clients. None of them writes back a record that it has read.
         case .forward, .inspection, .explain, .list, .clear: return []
@@ -173,7 +173,7 @@ extension Node {
 
     /// The tags of the operations that hold a received record which the local disk may not have yet.
     ///
-    /// A tombstone round waits for all of them after it has received every marker.
+    /// A round of tombstone collection waits for all of them after it has received the marker of every peer.
     var tagsHoldingReceivedRecords: [UInt64] {
         OperationKind.allCases.flatMap { kind -> [UInt64] in
             switch kind {
@@ -218,13 +218,13 @@ extension Node {
 
     // MARK: - The change log
 
-    /// The tags of the client writes that may still add an entry to the change log. A barrier waits for all of them.
+    /// The tags of the client writes that may still add an entry to the change log. A region barrier waits for them.
     var tagsOfUnloggedWrites: [UInt64] {
         OperationKind.allCases.flatMap { kind -> [UInt64] in
             switch kind {
             case .put: self.puts.tags
             case .transaction: self.transactions.underWay.sorted()
-            // These write through a put, which checks the home of its bucket when it begins.
+            // These write through a put, which checks its bucket's home region when it begins.
             case .forward, .lock, .clear: []
             // Writes received from another region are not forwarded.
             case .region: []
@@ -304,7 +304,7 @@ extension Node {
             case .delivery: self.handoff.failDeliveries(to: node, &self)
             case .exchange: self.exchanges.fail(with: node, &self)
             case .explain: self.failExplains(at: node)
-            // A feed notices the loss at the next tick, and a fetch is retried at its deadline.
+            // A change feed notices the lost peer at the next tick, and a fetch is retried at its deadline.
             case .region: break
             // These wait only for the local disk.
             case .diskWork, .served, .inspection: break

@@ -39,7 +39,7 @@ extension MergeSource {
         case never
     }
 
-    /// How much of a full disk's reserve the merge may use; nil if a full disk never refuses it.
+    /// How much of a full disk's reserved space the merge may use; nil if a full disk never refuses the merge.
     fileprivate var diskNeed: DiskNeed? {
         switch self {
         case .peer(_, _, let need, _): need
@@ -134,8 +134,8 @@ extension Node {
 
     /// Whether a committed transaction may unlock before its merges are synced.
     ///
-    /// Older programs would take a torn unsynced write for corruption. An urgent log may hold the transaction's own
-    /// entry, which would then reach the disk after the merges.
+    /// Older program versions would mistake a torn unsynced write for corruption. An urgent batch of the transaction
+    /// log may contain this transaction's entry, which would then reach the disk after the merges.
     private var mayMergeWithoutSync: Bool { self.hasAdopted(.fastCommits) && !self.transactions.log.isUrgent }
 
     /// Calls `mergeRecords` with a single record.

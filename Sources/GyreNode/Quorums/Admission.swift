@@ -105,7 +105,8 @@ extension Node {
         guard route.mayCoordinate,
             let localIndex = self.localIndex(in: replicas, for: name.token, lacksRoom: self.disk.refuses(request))
         else {
-            // A forwarded get would be treated as a client's get, which is not raw and waits for a strict key's lock.
+            // Read under a lock instead of forwarding. An owner would treat a forwarded get as a client's get, which
+            // does not return the raw record and waits for a strict key's lock.
             if case .get(let get) = request, get.isRaw || route.isStrict && !get.waitsForLock {
                 return self.getUnderLock(get, target, deadline: deadline)
             }
@@ -148,8 +149,8 @@ extension Node {
         }
     }
 
-    /// Returns this node's slot if it can coordinate: as an owner, or as a fallback if no owner is reachable. Returns
-    /// nil for a put if the local disk is full, because another owner may have space.
+    /// Returns this node's index in `replicas` if it can coordinate: as an owner, or as a fallback if no owner is
+    /// reachable. Returns nil for a put if the local disk is full, because another owner may have space.
     private mutating func localIndex(in replicas: ReplicaSet, for token: Token, lacksRoom: Bool) -> Int? {
         if lacksRoom || self.isStalled { return nil }
         // A node that is an owner only in the next ring does not have all the data yet.

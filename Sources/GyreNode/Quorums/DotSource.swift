@@ -4,10 +4,10 @@ import GyreStorage
 
 /// Issues this node's dots, and never issues the same dot twice.
 ///
-/// Counters are leased on disk in blocks before they are used. Each incarnation starts at the floor stored on disk,
-/// which is above every counter used before, so a crash cannot cause a counter to be reused.
+/// Counters are leased in blocks: before a counter is used, a higher number, the ceiling, is stored on disk. Each
+/// incarnation starts at the stored ceiling (its `floor`), so a crash cannot cause a counter to be reused.
 ///
-/// The lease ceiling also measures the disk's progress (`MembershipLease.swift`): it rises by one soon after any write.
+/// The ceiling also measures the disk's progress (`MembershipLease.swift`): it rises by one soon after any write.
 struct DotSource {
     /// The longest delay between a write and the rise of the ceiling. Peers can therefore detect a restored copy of the
     /// disk that lacks writes made earlier than this before the node stopped.

@@ -49,8 +49,9 @@ struct ForwardingState {
     private(set) var delayedCount = 0
     private var hedgeCredit = Self.readsPerHedge * Self.savedHedgesMax
 
-    /// Registers a write to `coordinator` and returns its position. If it could overtake an earlier write, the write
-    /// that the closure returns is delayed and the result is nil. The closure returns nil to prevent the delay.
+    /// Registers a write to `coordinator` and returns its position among the writes of its key. If the write could
+    /// overtake an earlier one, this queues the result of `write` instead and returns nil. If `write` returns nil, the
+    /// write is registered anyway.
     mutating func admit(
         _ name: ObjectName, to coordinator: NodeID, isLong: Bool, orDelay write: () -> DelayedWrite?
     ) -> UInt64? {
@@ -97,7 +98,7 @@ struct ForwardingState {
     mutating func takeReleased() -> (refused: [RefusedWrite], delayed: [DelayedWrite]) {
         var refused: [RefusedWrite] = []
         var delayed: [DelayedWrite] = []
-        // A refused write may have been sent to a second owner in the meantime.
+        // Skip a key that has a write in flight again, such as a refused write that was sent to a second owner.
         for name in self.released where self.lines[name]?.sentCount == 0 {
             guard let line = self.lines.removeValue(forKey: name) else { continue }
             for var write in line.refused.sorted(by: { $0.position < $1.position }) {
@@ -113,7 +114,8 @@ struct ForwardingState {
 
     mutating func noteRead() { self.hedgeCredit = min(self.hedgeCredit + 1, Self.readsPerHedge * Self.savedHedgesMax) }
 
-    /// Spends the budget for one hedged read. Returns false if the budget is exhausted.
+    /// Spends the budget for one hedged read (a read that is also sent to a second owner). Returns false if the budget
+    /// is exhausted.
     mutating func takeHedge() -> Bool {
         guard self.hedgeCredit >= Self.readsPerHedge else { return false }
         self.hedgeCredit -= Self.readsPerHedge

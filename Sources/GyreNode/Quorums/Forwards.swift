@@ -12,7 +12,7 @@ extension Node {
     private static let blockingWriteMax = TimeSpan.milliseconds(750)
 
     /// Forwards the request to the first reachable owner, or otherwise to a fallback. A request that a peer forwarded
-    /// is not forwarded again, unless it is delegated.
+    /// is not forwarded again, unless `delegate` names the owner that should take it over.
     mutating func forward(
         _ request: ClientRequest, _ target: ReplyTarget, replicas: ReplicaSet, needed: UInt8, deadline: Instant,
         besides refuser: NodeID? = nil, isRefuserFull: Bool = false, delegate: NodeID? = nil
@@ -58,7 +58,7 @@ extension Node {
                 resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.checkInterval), hedgeAt: hedgeAt,
                 position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation,
                 isDelegated: delegate != nil))
-        // Locks and the queues of `SET`s recognize their repeated requests themselves.
+        // Only writes of clients and peers are logged. Locks and `SetQueue`s detect duplicates themselves.
         if delegate != nil, target.isClientOrPeer, case .write(let write) = request {
             self.requestLog.delegate(write.id)
         }
@@ -291,7 +291,7 @@ extension Node {
         guard let other = self.coordinator(among: replicas, for: operation.target, besides: operation.to) else {
             return nil
         }
-        // A silent owner would turn the definite failure of a write into an unknown outcome.
+        // Do not retry a write at an unresponsive owner: its definite failure would become an unknown outcome.
         return operation.isWrite && self.peers.quiet.contains(other) ? nil : failure
     }
 

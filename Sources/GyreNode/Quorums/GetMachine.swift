@@ -7,7 +7,8 @@ package import NIOCore
 /// the read is complete. Otherwise one record is fetched for each distinct digest, and the caller must merge them and
 /// repair the stale replicas. A failed or slow replica is replaced by one that has not been asked yet, if any.
 ///
-/// An absent object has digest 0 and an empty record. This is a pure value that is not shared between threads.
+/// A replica is identified by its slot, its index in the preference list. An absent object has digest 0 and an empty
+/// record.
 package struct GetMachine: Sendable {
     /// The caller's next action.
     package enum Step: Equatable, Sendable {
@@ -27,9 +28,9 @@ package struct GetMachine: Sendable {
 
     /// R, the number of replicas that must answer.
     package let needed: Int
-    /// PR: how many of R must be primaries.
+    /// PR: how many of the R answers must come from owners rather than fallbacks.
     package let primariesNeeded: Int
-    /// The slots that their owner serves. The other slots have a fallback, which stores only hints.
+    /// The slots that are served by an owner. The other slots are served by a fallback, which stores only hints.
     package let primaries: SlotSet
     /// Slow owners, which are asked after the other owners.
     package let avoided: SlotSet

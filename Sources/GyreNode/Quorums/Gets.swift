@@ -13,7 +13,7 @@ extension Node {
         let index = self.gets.place(operation)
         self.gets[index].readAt = self.now.wall
         if operation.strictRequest != nil { self.gets[index].promised = self.promiseToWriters(of: operation.name) }
-        // Do not hedge: a second replica would also send the whole large journal, or a value that is not needed.
+        // Never ask an extra replica: it would also send the whole large journal, or a value that is not needed.
         if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)
@@ -129,7 +129,7 @@ extension Node {
             let operation = self.removeGet(index)
             guard operation.readOptions.suffices(record) else { return self.readWhole(operation) }
             if self.mayRevive(record, after: operation), case .get(let get) = operation.strictRequest {
-                // The lock's promise is not firm, because a firm promise would force later gets to take the lock too.
+                // The lock's promise must not outlive the lock, or later gets would have to take the lock too.
                 return self.getUnderLock(get, operation.target, deadline: operation.deadline, isFirm: false)
             }
             if record.readableBytes == 0,

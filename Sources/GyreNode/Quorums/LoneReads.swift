@@ -21,7 +21,7 @@ extension Node {
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,
             self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
         else { return nil }
-        // A write in progress may extend the TTL.
+        // If the key has a TTL, use the normal path, because a write in progress may extend the TTL.
         if !self.locks.grants.isFree(name) || self.ballots.pendingWrites.contains(name),
             Siblings.earliestExpiry(of: record) != nil
         {

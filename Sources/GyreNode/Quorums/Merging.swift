@@ -5,8 +5,8 @@ import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// Decides in which buckets siblings are merged by the six rules, and prepares writes that are based on a read
-/// (docs/internals/causality.md#merging).
+/// Decides in which buckets siblings are merged by the `lww` merge rules (`Heads`), and prepares writes that are based
+/// on a read (docs/internals/causality.md#merging).
 extension Node {
     /// Whether the siblings in `bucket` are merged by the rules of `Heads` when they are read.
     package mutating func mergesByRules(in bucket: ByteBuffer) -> Bool {

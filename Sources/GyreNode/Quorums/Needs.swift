@@ -71,7 +71,7 @@ struct Quorums {
 
 /// The quorum sizes of operations. A size that the request omits comes from the bucket, and otherwise from the node.
 extension Node {
-    /// The current N, R and W, which are those of the read ring.
+    /// The current N, R and W. During a ring change, they come from the ring that serves reads.
     package var quorum: Quorum { self.ringChange.quorums?.read ?? self.options.quorum }
 
     var quorums: Quorums { self.ringChange.quorums ?? Quorums(read: self.options.quorum, other: self.options.quorum) }

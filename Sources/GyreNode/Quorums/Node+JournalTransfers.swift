@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Sends an owner the part of a journal that it lacks, within the put that found the gap.
+/// Sends an owner the journal entries that it lacks, as part of the put that revealed the gap.
 extension Node {
     /// Handles an owner that is too far behind to apply the journal tail of a put. This node reads the missing entries
     /// from its disk and sends them as part of the same put.
@@ -45,11 +45,12 @@ extension Node {
             let deadline = self.now.instant.advanced(by: .transfer(ofBytes: record.readableBytes))
             self.puts[index].deadline = max(self.puts[index].deadline, deadline)
             self.puts[index].resendAt = .distantFuture
-            // Once the client has its answer, the acknowledgment no longer matters, so a newer record is acceptable.
+            // Once the client has its answer, the acknowledgment no longer matters, so skip the ballot check below.
             if self.puts[index].machine.isAnswered { ballot = nil }
         }
         if let ballot {
-            // A later ballot may have dropped the put, so an acknowledgment of this record would not confirm the put.
+            // A write with a later ballot may have replaced the put. Acknowledging that record would not confirm the
+            // put.
             guard self.clusterID.map({ Siblings.ballot(of: $0, in: record) }) == ballot else {
                 return self.onReplicated(from: lag.node, tag, .overwritten)
             }

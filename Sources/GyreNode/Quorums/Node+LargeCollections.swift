@@ -5,16 +5,16 @@ package import NIOCore
 
 /// Decides in which buckets collections may be large (docs/internals/collections.md#large-collections).
 extension Node {
-    /// The limits of the collections in a bucket. Two large siblings would not fit into a frame, so the higher limit
-    /// applies only where writes leave no siblings.
+    /// The size limits of the collections in a bucket. Two large siblings would not fit into one network frame, so
+    /// large collections are allowed only where writes leave no siblings.
     package mutating func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
         let allowsLarge = self.hasAdopted(.largeValues) && !self.isLinked && self.usesBallots(in: bucket)
         return allowsLarge ? self.options.strictCollectionLimits : self.options.strictCollectionLimits.withoutLarge
     }
 
     /// Determines how much of a record a get reads. A reader that does not understand journals is refused a large
-    /// collection, so only the journal mark is read for it. If the journal turns out to be ordinary, the get rereads
-    /// it.
+    /// collection, so only the journal mark is read for it. If the collection turns out not to be large, the get
+    /// rereads the whole record.
     mutating func readOptions(for get: GetRequest) -> ReadOptions {
         var options = ReadOptions(headOnly: get.headOnly, journal: get.journal)
         options.isRaw = get.isRaw
@@ -54,8 +54,8 @@ extension TimeSpan {
 }
 
 extension LockOperation {
-    /// Extends the operation so that it can read, and if necessary confirm, the whole large journal that `record` is
-    /// part of.
+    /// Extends the lock operation's limits, so that it can read, and if necessary store again, the whole large journal
+    /// that `record` is part of.
     mutating func allowTransfer(of record: ByteBuffer, at now: Instant) {
         guard let version = Siblings.largeJournal(in: record), version.journalBytes > 16 << 20 else { return }
         self.rounds += 4

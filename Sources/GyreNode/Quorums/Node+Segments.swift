@@ -21,7 +21,8 @@ extension Node {
             ).runs.isEmpty
     }
 
-    /// The sealing table, or nil if the cluster is not a region. It is cached, because every write uses it.
+    /// This node's view of the regions that write lists, or nil if the cluster is not a region. It is cached, because
+    /// every write uses it.
     package var sealingTable: SealingTable? {
         let state = self.regions
         guard !state.name.isEmpty else { return nil }

@@ -63,7 +63,7 @@ extension Node {
             if let id = get.lock, self.transactions.requests[id] != nil { return false }
             return self.needsOwners(request, of: get.name, locks: get.lock != nil)
         case .write(let write):
-            // The lock could expire while its write waits.
+            // A locked write never waits here, because its lock could expire in the meantime.
             guard !self.isLocked(request) else { return false }
             return self.startup.wouldOvertake(request) || self.needsOwners(request, of: write.name, locks: false)
         case .list(let list): return self.expectsOwners(toList: list.bucket)
@@ -91,7 +91,7 @@ extension Node {
     private mutating func needsOwners(_ request: ClientRequest, of name: ObjectName, locks: Bool) -> Bool {
         guard let needs = self.needed(by: request) else { return false }
         let isConnecting = self.startup.phase == .connecting
-        // The write that follows a lock cannot wait, and its W is not known yet.
+        // Wait for all live owners: the write after the lock cannot wait, and its W is not known yet.
         if locks, isConnecting,
             self.allOwners(of: name.token).contains(where: { self.startup.expects($0) && self.membership.isAlive($0) })
         {

@@ -17,11 +17,11 @@ enum ReplyTarget: Sendable {
     case clear(UInt64, place: Int)
     /// A batch received from another region, and the index of the record within it.
     case region(UInt64, place: Int)
-    /// The `ClusterSurvey` of a connection to another region.
+    /// The `ClusterSurvey` that reads this cluster for the conflict check before a link to another region.
     case survey(connection: UInt64)
     /// The `SetQueue` with this number, whose batch is being written.
     case setQueue(UInt64)
-    /// The verification of the merge with this tag.
+    /// The check with the other owners that precedes the merge of a strict key's record, and that merge's tag.
     case verification(UInt64)
     /// An internal request whose response is discarded.
     case nobody
@@ -34,7 +34,7 @@ enum ReplyTarget: Sendable {
         }
     }
 
-    /// Whether this is a survey, whose listing asks all owners and returns each object as its encoded name.
+    /// Whether the recipient is a `ClusterSurvey`, whose listing asks all owners and returns encoded object names.
     var isSurvey: Bool { if case .survey = self { true } else { false } }
 
     /// Whether the operation may still be forwarded. An operation is forwarded at most once.
@@ -46,7 +46,7 @@ enum ReplyTarget: Sendable {
     }
 }
 
-/// What is known about a request before its replicas are chosen.
+/// The parameters of a request that are known before its replicas are chosen.
 struct Route {
     let target: ReplyTarget
     /// R or W.
@@ -111,7 +111,7 @@ struct PutOperation {
     var localDisk: TimeSpan?
     /// The ballot of a write to a strict key.
     let ballot: WriteBallot?
-    /// Whether it is a plain `SET` that holds the local lock of its key.
+    /// Whether the put is a plain `SET` that holds the local lock of its key.
     var holdsLock: Bool
     /// The owners that store a higher ballot and have never seen the write.
     var superseded = SlotSet()
@@ -137,7 +137,7 @@ struct GetOperation {
     var machine: GetMachine
     /// The request if the key is strict. It is repeated under the lock if the replicas differ.
     let strictRequest: ClientRequest?
-    /// The highest promise that a replica has reported.
+    /// The highest ballot that any replica reports having promised to a writer.
     var promised = WriteBallot.zero
     /// The cluster time before the first replica was read.
     var readAt = WallTime(milliseconds: 0)
@@ -168,7 +168,7 @@ struct ForwardOperation {
     let needed: UInt8
     /// The ring generation in which the owner was chosen.
     let generation: UInt64
-    /// Whether this node is an owner, and coordinates the write itself if the other owner refuses it.
+    /// Whether this node is an owner that delegated the write. It coordinates the write itself if `to` refuses it.
     var isDelegated = false
 
     /// Whether this is a plain `SET`, the only write that a pipeline sends before the key's previous write has ended.

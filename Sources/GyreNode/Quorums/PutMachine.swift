@@ -3,8 +3,7 @@ import GyreBase
 /// Counts the replicas that have a write on disk (Dynamo §4.5). W counts distinct nodes, including the coordinator.
 ///
 /// Replicas are identified by their slot in the preference list, so a replica that answers twice counts once. The
-/// machine gives only one verdict, after which every input returns `pending`. It is a pure value that is not shared
-/// between threads.
+/// machine gives only one verdict, after which every input returns `pending`.
 package struct PutMachine: Sendable {
     /// The outcome of the write so far.
     package enum Verdict: Equatable, Sendable {
@@ -19,9 +18,9 @@ package struct PutMachine: Sendable {
 
     /// W.
     private let writes: Needed
-    /// PW: how many of W must be primaries.
+    /// PW: how many of the W acknowledgments must come from owners rather than fallbacks.
     package let primariesNeeded: Needed
-    /// The slots that their owner serves. The other slots have a fallback.
+    /// The slots that are served by an owner. The other slots are served by a fallback.
     private var primaries: SlotSet
     /// During a ring change, the slots of the owners in each ring. Each ring needs its own W.
     private let lists: (SlotSet, SlotSet)?

@@ -210,7 +210,7 @@ extension Node {
 
     /// Sends the write to a fallback for `place`. Returns false if fallbacks are not allowed or none is available.
     private mutating func askFallback(_ index: Int, _ place: Int) -> Bool {
-        // Fallbacks can refuse too. Without a limit, overloaded nodes would be asked forever.
+        // Limit the attempts: fallbacks can refuse too, and overloaded nodes would otherwise be asked forever.
         guard !self.puts[index].machine.isAnswered, self.puts[index].isSloppy,
             self.puts[index].fallbacks < self.quorums.replicasMost,
             let fallback = self.fallback(besides: self.puts[index].replicas, for: self.puts[index].name.token)

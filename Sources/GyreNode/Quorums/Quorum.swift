@@ -8,7 +8,7 @@ package enum QuorumError: Error, Equatable, Sendable {
     case size(Int, replicas: Int)
 }
 
-/// N, R and W (Dynamo §4.5). Pure value; safe from any thread.
+/// N, R and W (Dynamo §4.5).
 package struct Quorum: Hashable, Sendable {
     /// The largest N. The replicas of a key in both rings of a ring change must fit in a 16-bit set.
     package static let replicasMax = 7

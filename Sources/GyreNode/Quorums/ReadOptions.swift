@@ -17,7 +17,7 @@ struct ReadOptions {
     let checksExistence: Bool
     /// Whether replicas may omit plain values. This applies only to a get without a lock, and only while they agree.
     var skipsValues = false
-    /// See `GetRequest.isRaw`. The tail of a journal need not reach back to `after`.
+    /// See `GetRequest.isRaw`. A raw reader accepts a journal tail that does not reach back to `after`.
     var isRaw = false
     /// See `GetRequest.hasExpiringFields`.
     var hasExpiringFields = false
@@ -40,7 +40,8 @@ struct ReadOptions {
         return .fetchTail(tag: tag, name: name, after: mark)
     }
 
-    /// Whether a write after this read would remove numbers that neither the reader nor the node has seen.
+    /// Whether the read omitted numeric fields or scores of a collection that a following write would remove. Such a
+    /// write must keep them as hidden numbers (docs/internals/causality.md#merging).
     func lacksNumbers(of record: ByteBuffer, at now: WallTime) -> Bool {
         guard self.after != nil, !self.checksExistence, !self.isRaw,
             self.headOnly || Siblings.earliestExpiry(of: record).map({ $0 <= now }) ?? false,

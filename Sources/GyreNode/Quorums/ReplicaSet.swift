@@ -50,7 +50,7 @@ struct ReplicaSet {
         return min(places.intersection(lists.0).count, places.intersection(lists.1).count)
     }
     var all: SlotSet { SlotSet(first: self.owners.count) }
-    /// The slots that their owner serves, rather than a fallback.
+    /// The slots that are served by an owner rather than a fallback.
     var primaries: SlotSet { self.all.subtracting(self.replaced) }
 
     /// Makes `node` the fallback for the owner at `place`.

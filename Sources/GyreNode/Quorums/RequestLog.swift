@@ -10,7 +10,7 @@ struct RequestLog {
     enum Entry {
         /// The write is in flight under this tag.
         case running(tag: UInt64)
-        /// Another owner is coordinating it for this node.
+        /// Another owner is coordinating the write for this node.
         case delegated
         /// The write has ended with this response.
         case finished(ClientResponse)

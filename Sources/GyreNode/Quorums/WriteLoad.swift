@@ -1,6 +1,6 @@
 /// Totals of the writes that occupy memory. They are updated incrementally, and `Node.checkInvariants` recounts them.
 struct WriteLoad {
-    /// Writes that were answered and still wait for replicas, and the bytes of their records.
+    /// The writes that still wait for replicas after their client was answered, and the bytes of their records.
     var answered = 0
     var answeredBytes = 0
     /// The answered writes that still wait for the local disk, and the bytes of their values.

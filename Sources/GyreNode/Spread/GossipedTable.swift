@@ -47,8 +47,8 @@ struct GossipedTable<Table: GossipedRecords> {
         self.staged = table
     }
 
-    /// Whether two of the owners, or the only one, have this node's whole table on disk. One of several is not enough,
-    /// because it may lose its disk before it has spread the table.
+    /// Whether two of `owners`, or the only owner, have this node's whole table on disk. A single owner among several
+    /// is not enough, because it may lose its disk before it has spread the table.
     func isKept(by owners: [NodeID]) -> Bool {
         guard self.keepsInFlight == 0 else { return false }
         let hash = self.table.hash
@@ -61,8 +61,8 @@ struct GossipedTable<Table: GossipedRecords> {
     mutating func take(_ message: Message, from node: NodeID, isOwner: Bool) -> (hasNews: Bool, answer: Message?) {
         switch message {
         case .digest(let hash):
-            // A peer that sends a hash has that table on disk. An owner either stays, or passes the table on before it
-            // leaves.
+            // A peer that sends a hash has that table on disk. Only owners count, because an owner either stays in the
+            // cluster or passes the table on before it leaves.
             self.hashesKept[node] = isOwner ? hash : nil
             return (false, hash == self.table.hash ? nil : self.everything(wantsRest: true))
         case .records(let records, let wantsRest):
@@ -70,7 +70,8 @@ struct GossipedTable<Table: GossipedRecords> {
             let hasNews = self.staged.merge(sorted: records)
             if hasNews { self.keepsInFlight += 1 }
             guard wantsRest else { return (hasNews, nil) }
-            // An equal table is confirmed with the hash once it is on disk. Until then, the peer has to ask again.
+            // If the tables are equal, answer with the hash. During a disk write there is no answer, so the peer asks
+            // again.
             return (hasNews, self.table.records == records ? self.greeting : self.everything(wantsRest: false))
         }
     }
@@ -108,6 +109,6 @@ extension Node {
         return peers[Int(random.below(UInt64(peers.count)))]
     }
 
-    /// Whether `node` owns partitions in the base ring.
+    /// Whether `node` owns partitions, not counting those that it gains in an unfinished ring change.
     func isBaseOwner(_ node: NodeID) -> Bool { self.baseOwners.contains { $0.node == node } }
 }

@@ -129,7 +129,7 @@ extension Node {
         self.answer(operation.target, .explained(operation.report))
     }
 
-    /// `node` can no longer be reached, so explanations stop waiting for it.
+    /// Makes all `gyre explain` requests stop waiting for `node`, which has become unreachable.
     mutating func failExplains(at node: NodeID) {
         var waiting: [Int] = []
         self.explains.indices(into: &waiting) { $0.waiting.contains(node) }

@@ -3,8 +3,8 @@ package import GyreBase
 /// Detects jumps of the wall clock by comparing it with the monotonic clock. Expired values are removed permanently
 /// from all replicas, so a clock that has jumped must not decide what has expired.
 package struct ClockWatch: Sendable {
-    /// A larger difference between the clocks counts as a jump, and a smaller one as an adjustment. It is a tenth of
-    /// the delay before expired values are removed, or 12 s by default.
+    /// The threshold above which a difference between the wall clock and the monotonic clock counts as a jump. It is a
+    /// tenth of the delay before expired values are removed, or 12 s by default.
     private let jumpLeast: TimeSpan
     /// How long the clocks must agree, after startup or a jump, before the wall clock is trusted. The default is an
     /// hour.
@@ -28,8 +28,8 @@ package struct ClockWatch: Sendable {
         if abs(shown - elapsed) > self.jumpLeast.wholeMilliseconds { self.anchor = now }
     }
 
-    /// The wall time since which the two clocks have run at the same rate. The age of a value written since then is
-    /// accurate, even if the wall clock itself is wrong.
+    /// The wall time since which the wall clock has kept pace with the monotonic clock. The age of a value written
+    /// since then is accurate, even if the wall clock itself is wrong.
     package var evenSince: WallTime { self.anchor.wall }
 
     /// Whether the wall clock can be trusted.

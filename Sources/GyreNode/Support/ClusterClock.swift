@@ -77,10 +77,10 @@ package struct ClusterClock: Sendable {
     /// Whether a majority of the voters confirms the time.
     package private(set) var agreement = Agreement.unconfirmed
     private var voters: [NodeID] = []
-    /// This node's own reading comes first.
+    /// One reading for each known clock. This node's own reading comes first.
     private var readings: [Reading]
-    /// The origins (see `Reading.origin`) of the two cluster clocks. `shared` decides expiry, and `dating` is used for
-    /// timestamps.
+    /// The origins (see `Reading.origin`) of two versions of the cluster time. `shared` decides expiry, and `dating` is
+    /// used for timestamps. They can differ, for example with an even number of clocks.
     private var shared: Int64
     private var dating: Int64
     private var hybrid = HybridClock()
@@ -157,8 +157,8 @@ package struct ClusterClock: Sendable {
         return self.wasSet
     }
 
-    /// The readings of other voters, to be passed on to a peer. With `onlyDisconnected`, those that report to this node
-    /// are left out, since they normally report to the peer too.
+    /// The readings of other voters, to be passed on to a peer. With `onlyDisconnected`, voters that are connected to
+    /// this node are omitted, because they normally report to the peer too.
     package func readings(onlyDisconnected: Bool, at now: Now) -> [ClockReading] {
         self.readings.dropFirst()
             .filter { !(onlyDisconnected && $0.isConnected) && self.voters.contains($0.node) }
@@ -199,8 +199,8 @@ package struct ClusterClock: Sendable {
         return (jump, needsProbe)
     }
 
-    /// The origin of a reading after a report. Any report can raise it, but only a round trip lowers it by more than
-    /// the millisecond that allows for drift.
+    /// Returns the new origin of a reading after a report. Any report can raise the origin. A report of unknown delay
+    /// may just be late, so it normally lowers the origin by at most one millisecond, which allows for drift.
     private static func adjusted(_ known: Int64, toward reported: Int64, delay: Delay) -> Int64 {
         switch delay {
         case .atMost(let span): max(reported, min(known, reported + span.wholeMilliseconds))
@@ -254,7 +254,7 @@ package struct ClusterClock: Sendable {
     private mutating func settle() {
         let sorted = self.readings.map(\.origin).sorted()
         let (low, high) = (sorted[(sorted.count - 1) / 2], sorted[sorted.count / 2])
-        // Between two middle clocks, expiry follows the local clock. Timestamps use the later one on every node.
+        // With two middle clocks, expiry uses the local clock, clamped between them. Timestamps use the later one.
         self.shared = min(max(self.readings[0].origin, low), high)
         self.dating = high
         if let median = self.boundsOfMedian, median.upperBound - median.lowerBound <= Self.tolerance {
@@ -268,8 +268,8 @@ package struct ClusterClock: Sendable {
         self.agreement = spread > Self.tolerance ? .disputed(milliseconds: spread) : .unconfirmed
     }
 
-    /// A majority of the voters' clocks shows at least the lower bound, and a majority at most the upper bound.
-    /// Nil while fewer than a majority are known.
+    /// The range that must contain the median of all voters' clocks, including the unknown ones. Nil while fewer than a
+    /// majority of those clocks are known.
     private var boundsOfMedian: ClosedRange<Int64>? {
         let sorted = self.readings.filter { self.voters.contains($0.node) }.map(\.origin).sorted()
         let majority = self.voters.count / 2 + 1

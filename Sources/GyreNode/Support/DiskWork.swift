@@ -10,12 +10,12 @@ import NIOCore
 enum DiskWork {
     /// Merging a record for its coordinator. `bytes` is the size of the record.
     case merge(from: NodeID, tag: UInt64, name: ObjectName, bytes: Int)
-    /// Merging a proposal or a confirmation. The reply says whether its ballot was accepted.
+    /// Merging a strict key's record that carries a ballot. The reply says whether the ballot was accepted.
     case proposal(from: NodeID, tag: UInt64, name: ObjectName, bytes: Int)
-    /// Leasing ballots.
+    /// Reserving ballot numbers up to `ceiling`.
     case ballotLease(ceiling: UInt64)
-    /// Reading for another coordinator. `promised` is captured before the read, because the read may miss a write that
-    /// ends the promise.
+    /// Reading for another coordinator. `promised` is the ballot that this node has promised to the key's writers. It
+    /// is captured before the read, because the read may miss a write that ends the promise.
     case fetch(from: NodeID, tag: UInt64, name: ObjectName, promised: WriteBallot)
     /// Merging a newer record that a read found on another replica.
     case readRepair(ObjectName)
@@ -23,7 +23,7 @@ enum DiskWork {
     indirect case catchUp(JournalLag, put: UInt64, after: JournalMark?)
     /// Replacing a corrupt record.
     case heal(ObjectName)
-    /// Leasing dots.
+    /// Reserving dot counters.
     case lease
     /// Storing a new author ID.
     case author
@@ -35,7 +35,7 @@ enum DiskWork {
     case figures
     /// Reading the object, or its hint for `target`, for an `InspectOperation`.
     case inspect(UInt64, target: NodeID?)
-    /// Reading a page of objects for the coordinator of a listing. The leaves that this read omits begin at `rest`.
+    /// Reading a page of objects for the coordinator of a listing. The listing continues at `rest` after this read.
     case list(from: NodeID, tag: UInt64, ListQuestion, countMax: Int, rest: ListPosition?)
     case hint(HintWork)
     case fallback(FallbackWork)

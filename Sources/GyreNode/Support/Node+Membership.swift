@@ -2,7 +2,7 @@ import GyreBase
 import GyreMembership
 import GyreMessages
 
-/// The link between the node and its membership.
+/// Connects the node to its `Membership` state machine.
 extension Node {
     /// Runs `body` on the membership state machine, and applies the resulting effects to the node.
     mutating func withMembership(_ body: (inout Membership, Instant, inout [MembershipEffect]) -> Void) {
@@ -21,7 +21,7 @@ extension Node {
                 if new == .dead { self.peers.quiet.forget(node) }
                 // The writes that the dead node has not sent to other regions must come from the other owners.
                 if new == .dead, old != nil { self.noteLoss() }
-                // A node that shuts down announces it and is never suspected. It still answers its requests.
+                // Skip a node that was never suspected: it announced its shutdown, and still answers requests.
                 if old == .suspect, new == .dead { dead.append(node) }
             case .ringChanged: ringChanged = true
             case .becameNormal: self.event(.normal)

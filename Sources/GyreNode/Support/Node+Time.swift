@@ -59,8 +59,8 @@ extension Node {
         return (put.timeToLiveMilliseconds ?? standard ?? PutRequest.forever) != PutRequest.forever
     }
 
-    /// Whether the visible content of a record depends on the time. End marks and retired versions count as ended at
-    /// any time.
+    /// Whether the visible content of a record depends on the time. Versions with `isEnded`, such as end marks, are
+    /// hidden at any time, so they do not count.
     static func dependsOnTime(_ record: ByteBuffer) -> Bool {
         // A record that cannot be decoded is reported as corrupt by the caller.
         guard let siblings = try? Siblings(encoded: record) else { return false }

@@ -31,7 +31,7 @@ struct Clocks {
     /// In a large cluster, which peers get the next report, and when.
     var rotation: Rotation?
     var rotateAt = Instant.start
-    /// When the handshake with each peer took place. A peer reads the clock for its first report after that.
+    /// When the handshake with each peer took place. This bounds the age of the peer's first clock report.
     var handshakes: [NodeID: Instant] = [:]
     /// For each peer whose clock is being probed, when the first unanswered probe was sent.
     var probes: [NodeID: Instant] = [:]

@@ -87,7 +87,8 @@ extension Node {
         }
     }
 
-    /// The current counts. They still include keys that have expired since the last tick, and exclude prepared writes.
+    /// Returns the current key counts of `bucket`. They still include keys that have expired since the last tick, and
+    /// exclude the writes of prepared transactions.
     mutating func keyCounts(of bucket: ByteBuffer) -> KeyCounts {
         var counts: [KeyCounts.Count?] = []
         for partition in 0..<self.options.partitionCount {

@@ -57,7 +57,8 @@ struct PartitionUsage: Sendable {
         var usage = Usage()
     }
 
-    /// A record with `hasMixedEnds`. Its bytes are in its row, but whether it counts as a key is decided at query time.
+    /// A record that has siblings, at least one of which expires (`Footprint.hasMixedEnds`). Its bytes are in its row,
+    /// but whether it counts as a key is decided at query time.
     struct Mixed: Sendable {
         let bucket: ByteBuffer
         let token: Token
@@ -67,11 +68,11 @@ struct PartitionUsage: Sendable {
 
     /// The rows, sorted by bucket. A row is removed when it has no bytes.
     var rows: [Row] = []
-    /// The records with mixed ends, by digest.
+    /// The `Mixed` records, by digest.
     var mixed: [UInt64: Mixed] = [:]
     /// The largest keys, in descending order of size.
     var largest: [LargeKey] = []
-    /// A record that is missing from `largest` is no larger than the maximum of this and `Footprint.largeBytes`.
+    /// The size of the largest record that did not fit in `largest`. Records below `Footprint.largeBytes` are ignored.
     var floor: UInt32 = 0
     /// Whether a record did not fit in `mixed`, and whether a record could not be read. Either makes the counts wrong.
     var (hasOverflowed, hasUnreadable) = (false, false)

@@ -82,7 +82,7 @@ struct UsageTable: Sendable {
     }
 
     /// Counts the objects that a scan of `leaves` has found. Any scan that starts or continues a partition is used, so
-    /// the scrub also recounts.
+    /// the periodic scan of the whole store (the scrub) also corrects the counts.
     mutating func onScanned(_ partition: Int, leaves: Range<Int>, _ objects: [ListedObject]) {
         guard leaves.lowerBound == 0 || leaves.lowerBound == self.recounts[partition]?.nextLeaf else { return }
         var usage =
@@ -115,8 +115,8 @@ struct UsageTable: Sendable {
             && !self.place.isReached(by: name, Ending(rawValue: footprint.end))
     }
 
-    /// Returns whether the expiry scan has already passed a new record. If not, ensures that a scan runs when it
-    /// expires.
+    /// Returns whether the scan of the expiry index has already passed a new record. If not, ensures that a scan runs
+    /// when the record expires.
     private mutating func admit(_ name: ObjectName, _ footprint: Footprint) -> Bool {
         guard !self.isOver(name, footprint) else { return true }
         if !footprint.hasMixedEnds { self.soonest = min(self.soonest, footprint.end) }
