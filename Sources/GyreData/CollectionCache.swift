@@ -79,7 +79,7 @@ final class CollectionCache {
         }
     }
 
-    /// Reads only the head of a key. A hash then appears to exist even if all its fields have expired.
+    /// Reads a key's metadata without its value. A hash then appears to exist even if all its fields have expired.
     func readBareHead(_ get: GetRequest, then: @escaping Reader) {
         self.store.ask(.get(get), timeout: self.timeout(get.lock)) { response in
             then(
@@ -92,14 +92,14 @@ final class CollectionCache {
         }
     }
 
-    /// Reads the head of a key. A hash is then read in full, because only its fields show whether it still exists.
+    /// Reads a key's metadata. A hash is then read in full, because only its fields show whether it still exists.
     private func readHead(_ get: GetRequest, then: @escaping Reader) {
         self.readBareHead(get) { head in
             guard case .success(let key) = head, key.kind == .hash else { return then(head) }
             var again = GetRequest(name: get.name)
             if self.store.usesBallots(in: get.name.bucket) {
-                // A read without the transaction's lock could wait for that lock. Leases of strict keys use
-                // `readBareHead`.
+                // Read under the same lock, because a read without it could wait for the caller's own transaction. A
+                // strict key under a lease never gets here: `Execution` calls `readBareHead` instead.
                 again = get
                 again.headOnly = false
             }
@@ -125,7 +125,7 @@ final class CollectionCache {
         _ get: GetRequest, through sender: (any RequestSender)? = nil, loads: Int = 0, then: @escaping Reader
     ) {
         let (name, lock) = (get.name, get.lock)
-        // The response continues this journal, so keep it even if the cache entry changes in the meantime.
+        // The response will continue the cached journal, so hold on to it in case the cache entry changes meanwhile.
         var before = self.known[name]?.journal
         var get = get
         get.journal = before?.mark ?? .start
@@ -164,7 +164,7 @@ final class CollectionCache {
         }
     }
 
-    /// Returns a reader that repeats the get with `hasExpiringFields` set if the journal turns out to have such fields.
+    /// Wraps `then` so that the get is repeated with `hasExpiringFields` set if it finds a hash with expiring fields.
     private func repeatingForExpiringFields(_ get: GetRequest, then: @escaping Reader) -> Reader {
         { result in
             guard case .success(let key) = result, key.journal?.all.hasExpiringMembers ?? false else {
@@ -176,8 +176,8 @@ final class CollectionCache {
         }
     }
 
-    /// Loads a large collection whose journal the cache cannot continue, which takes seconds. A read without a lock
-    /// waits for the load. A locked read fails at once, so that its execution waits without holding locks.
+    /// Loads a large collection whose cached journal is missing or too old to continue. This takes seconds. A read
+    /// without a lock waits for the load. A locked read fails at once, so that its `Execution` waits without locks.
     private func reload(_ get: GetRequest, through sender: (any RequestSender)?, loads: Int, then: @escaping Reader) {
         guard loads < Self.loadsMax else { return then(.failure(.overloaded)) }
         let cached = self.known[get.name]?.journal.collection
@@ -227,7 +227,7 @@ final class CollectionCache {
             return then(.failure(.overloaded))
         }
         let began = self.store.instant
-        // The locks of a transaction have no lease.
+        // `lease` is nil for the locks of a transaction, which have no lease.
         let lease = get.lock.flatMap { self.store.leaseLeft(of: $0) > .zero ? $0 : nil }
         let limits = self.store.collectionLimits(in: get.name.bucket)
         self.store.doAside { [now = self.store.clusterTime] in
@@ -256,8 +256,8 @@ final class CollectionCache {
     /// Builds the writes that store the changes to `keys`. A large collection that is written in full is encoded on a
     /// background thread.
     ///
-    /// If `hasIntent` is false, the coordinator derives the effect of a write from the versions that it supersedes, as
-    /// for an ordinary put.
+    /// If `hasIntent` is false, the writes carry no `Intent`. The coordinator then derives the effect of each write
+    /// from the versions that it supersedes, as for an ordinary put.
     func requests(
         for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true, hasIntent: Bool = true,
         then: @escaping (Result<[WriteRequest], KeyError>) -> Void
@@ -297,8 +297,8 @@ final class CollectionCache {
         _ key: KeyState, _ id: RequestID, mayAppend: Bool = true, through sender: (any RequestSender)? = nil,
         then: @escaping (ExecutionError?) -> Void
     ) {
-        // Without a lock, other writes can come between the read and this write. The write can therefore neither append
-        // to the journal nor carry an intent.
+        // Without a lock, other writes can come between the read and this write. This write can therefore neither
+        // append to the journal nor carry an `Intent`.
         let isIsolated = sender?.takesLock ?? true
         self.requests(for: [key], id, mayAppend: mayAppend && isIsolated, hasIntent: isIsolated) { result in
             let request: ClientRequest?
@@ -306,14 +306,14 @@ final class CollectionCache {
                 return then(.key(error))
             }
             guard let request else { return then(nil) }
-            // After a long pause the node has forgotten the lock, and would treat this write as one that has read
-            // nothing under the lock.
+            // Refuse the write if the lease has expired. After a long pause the node has forgotten the lock, and would
+            // not know that the write depends on a read under it.
             if let lock = key.lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
             let again =
                 request.isAppending ? { self.write(key, id, mayAppend: false, through: sender, then: then) } : nil
             self.ask(request, through: sender, timeout: self.timeouts.locked) { response in
                 if case .stored = response { return then(nil) }
-                // Writing a large collection whole would take longer than any lease.
+                // Do not fall back to writing a large collection in full, which would take longer than any lease.
                 if key.wasLarge, Failure(response).isRetryableConflict { return then(.failed(.overloaded)) }
                 if let again, response.refusesAppending, !key.wasLarge { return again() }
                 then(.failed(Failure(response)))
@@ -362,8 +362,8 @@ final class CollectionCache {
         }
     }
 
-    /// Sets or removes a cache entry. If the cache exceeds half of the memory, the least recently used entries are
-    /// evicted. The new entry is always kept.
+    /// Sets or removes a cache entry. If the cache exceeds `bytesMax`, the least recently used entries are evicted. The
+    /// new entry is always kept.
     private func set(_ name: ObjectName, to journal: CachedJournal?) {
         self.bytes -= self.known.removeValue(forKey: name)?.bytes ?? 0
         if let journal {

@@ -5,7 +5,7 @@ import NIOCore
 
 /// Reads and decodes large collections for the `CollectionCache`, without a lock and once for all waiting readers.
 ///
-/// Any replica's copy will do, because every command still asks a majority for the entries that follow it.
+/// The journal may come from any replica, because every command still asks a majority for the entries after it.
 final class CollectionLoader {
     /// Consecutive bytes of one journal.
     private struct Pages: Sendable {
@@ -37,8 +37,7 @@ final class CollectionLoader {
     /// Whether no load is under way.
     var isIdle: Bool { self.waiting.isEmpty }
 
-    /// Calls `then` when the load of the first of `names` that is being loaded ends. Returns false if none of them is
-    /// being loaded.
+    /// If one of `names` is being loaded, returns true and calls `then` when that load ends. Otherwise returns false.
     func awaitLoad(ofAny names: [ObjectName], then: @escaping () -> Void) -> Bool {
         guard let name = names.first(where: { self.waiting[$0] != nil }) else { return false }
         self.waiting[name]?.append { _ in then() }
@@ -56,7 +55,7 @@ final class CollectionLoader {
             return
         }
         self.waiting[name] = [then]
-        // If the last load was of no use, its replica may be out of date.
+        // If the journal that was loaded last could not be continued, it may have come from a stale replica.
         guard unusable == nil || unusable != self.lastLoaded else { return self.readWhole(name, keep: keep) }
         self.read(name, after: .start, from: .one) { version in
             guard let version, let mark = version.journal else { return self.readWhole(name, keep: keep) }
@@ -65,7 +64,8 @@ final class CollectionLoader {
         }
     }
 
-    /// Pages keep the node's thread, its reader thread and its connections free for other requests.
+    /// Reads the rest of a journal page by page, so that the node's threads and connections stay free for other
+    /// requests.
     private func readPages(
         _ name: ObjectName, of journal: JournalMark, after pages: Pages, keep: @escaping (CollectionJournal) -> Void
     ) {
@@ -114,7 +114,7 @@ final class CollectionLoader {
 
     private static func decoded(_ version: Version) -> CollectionJournal? {
         var journal = CollectionJournal(version)
-        // The first scan would otherwise sort all members on the node's thread.
+        // Sort the members by hash now, because the first scan would otherwise do it on the node's thread.
         if journal?.all.kind != .stream { journal?.keepHashOrder() }
         return journal
     }

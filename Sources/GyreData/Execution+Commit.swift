@@ -4,9 +4,10 @@ import GyreMessages
 
 /// Commits the changes of the work, or confirms its reads.
 extension Execution {
-    /// The entry point for all writes of an execution.
+    /// Writes the changes of all jobs, or confirms their reads. Every write of an `Execution` starts here.
     func commit() {
-        // A job that arrived after the read has undone an earlier job's change, so no write will confirm the read.
+        // A job that arrived after the read has undone an earlier job's change. No write will validate the read, so
+        // repeat it.
         if self.leavesLateJobs { return self.beginAgain() }
         if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
             return self.end(.failed(.clocksDisagree))
@@ -55,7 +56,8 @@ extension Execution {
         } catch { self.endAfterValidation(.key(error)) }
     }
 
-    /// Confirms the reads of work without locks. If it may have seen part of a transaction, it runs again under locks.
+    /// Confirms the reads of work that holds no locks. If they may have seen part of a transaction, the work runs again
+    /// under locks.
     private func confirm() {
         invariant(!self.transaction.hasWrites, "work without locks has changed a key")
         guard self.transaction.keys.count > 1, let start = self.readStart else { return self.end(nil) }

@@ -20,7 +20,7 @@ extension Execution {
         afterBackgroundTask task: @escaping @Sendable () -> Value, keep: @escaping (Value) -> Void
     ) {
         self.keepLocksWhilePaused()
-        // The task cannot report progress, so its locks are renewed for three times as long as those of stuck work.
+        // The task cannot report progress, so renew its locks for three times `stuckAfter`.
         self.forwardAt = self.executor.store.instant.advanced(by: Self.stuckAfter * 2)
         self.executor.store.doAside(task) { value in
             self.forwardAt = self.executor.store.instant
@@ -29,7 +29,7 @@ extension Execution {
         }
     }
 
-    /// Writes the only key. The node itself refuses the write if the lease has expired.
+    /// Writes the key of a single-key execution. The node itself refuses the write if the lease has expired.
     func commitOnlyKey() {
         let began = self.executor.store.instant
         let key = self.transaction.keys[0]

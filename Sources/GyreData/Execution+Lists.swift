@@ -10,7 +10,8 @@ extension Execution {
     private struct ListChange {
         let name: ObjectName
         let list: Collection
-        /// The ranks of the members to seal; empty if the list refers only to existing segments.
+        /// The ranks of the members to seal (move into new segments). Empty if the list references only existing
+        /// segments.
         let sealedRanks: [Range<Int>]
     }
 
@@ -50,7 +51,7 @@ extension Execution {
         } finish: {
             room.bytes = 0
             self.forwardAt = self.executor.store.instant
-            // Without a lock, the list may have changed since its head was read.
+            // Without a lock, the segment may have been deleted since the list was read, so read the list again.
             if failure == .missingSegment, self.way == .unlocked, self.attempts < 2 { self.interruption = .again }
             let result: Result<[KeyState], Failure> = failure.map { .failure($0) } ?? .success(found)
             // Cached segments are returned synchronously, so yield from time to time to bound the recursion.
@@ -61,7 +62,8 @@ extension Execution {
 
     // MARK: - Sealing
 
-    /// Starts to register and seal long lists before `commit` is called. Returns false if no list needs this.
+    /// Prepares long lists for the commit: registers them as users of their segments (see `SegmentSweep`), and moves
+    /// elements into new segments. Returns false, without calling `commit`, if no list needs this.
     func preparesLists(then commit: @escaping () -> Void) -> Bool {
         let store = self.executor.store
         var lists: [ListChange] = []
@@ -96,7 +98,8 @@ extension Execution {
         return rights.ranksToSeal(in: list, unsealedBefore: key.journal?.all.unsealedBytes ?? 0, rule: rule)
     }
 
-    /// Runs the commands again without sealing. Each command then fails individually if the list's head is full.
+    /// Runs the commands again without moving elements into segments. A command then fails individually if the list's
+    /// own record is full.
     private func giveUpSealing() {
         self.maySeal = false
         self.executor.segments.restsUntil = self.executor.store.instant.advanced(by: Self.restAfterFailure)
@@ -109,7 +112,7 @@ extension Execution {
         let list = change.list
         let seals = !change.sealedRanks.isEmpty
         let named = Set(list.segments.map(\.id.family))
-        // A list stays in the registry of a family for as long as its head references a segment of that family.
+        // A list stays in the registry of a segment family for as long as it references a segment of that family.
         var families = list.sums.new > 0 ? named.sorted() : []
         let family = self.executor.family(toSeal: name, referenced: named)
         if seals, !named.contains(family) { families.append(family) }

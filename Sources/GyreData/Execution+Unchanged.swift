@@ -2,9 +2,9 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
-/// Strict keys that were read under a lease and are not written (docs/internals/strict-keys.md).
+/// Validates the reads of strict keys that are locked with a lease but not written (docs/internals/strict-keys.md).
 extension Execution {
-    /// For a hash with more fields, a transaction costs less than a search for the next expiry.
+    /// A hash with more fields is read again in a transaction, which costs less than searching for its next expiry.
     private static let searchedFieldsMax = 4_096
 
     /// Restarts the work if an earlier write could still contradict its result. Returns true if it was restarted.
@@ -20,8 +20,8 @@ extension Execution {
                 return true
             }
             guard self.mayHaveFieldExpiredDuringRead(of: key) else { continue }
-            // The lease may have ended before the field expired. A transaction checks its locks afterward, but it
-            // cannot be used with a sender, because it would ignore the sender's quorums.
+            // The lease may have ended before the field expired. Repeat the work as a transaction, which checks its
+            // locks afterward. With a `RequestSender`, only retry, because a transaction would ignore its quorums.
             if self.sender == nil {
                 self.mode.formUnion([.exclusive, .atomic])
                 self.beginAgain()

@@ -2,7 +2,8 @@ package import GyreBase
 import GyreCausality
 package import GyreMessages
 
-/// Keys that work has not declared. They are read without locks, and are locked and compared before the commit.
+/// Handles keys that a `Work` uses without having declared them. They are read without locks, and are locked and
+/// checked for changes before the commit.
 extension Execution {
     /// A read of undeclared keys by paused work that holds locks.
     final class PendingRead {
@@ -23,8 +24,8 @@ extension Execution {
     /// Whether the execution locks its keys, so that other work may be waiting for it to end.
     package var holdsLocks: Bool { self.way != .unlocked }
 
-    /// Reads undeclared keys for paused work. After a failure the work abandons the execution, which may then begin
-    /// again.
+    /// Reads undeclared keys for paused work. After a failure the work must call `abandon`, which may restart the
+    /// execution.
     package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
         func interrupt(_ reason: Interruption) {
             self.interruption = reason
@@ -58,11 +59,11 @@ extension Execution {
         }
     }
 
-    /// Makes work whose read has stalled release its locks and its script process, and run again with the keys
-    /// declared.
+    /// Interrupts work whose `PendingRead` has stalled. The work releases its locks and its script process, and runs
+    /// again with the keys declared.
     ///
-    /// Such a read never queues for a lock itself. It can, however, wait for a `SET` or for the load of a large
-    /// collection that is queued for one.
+    /// A `PendingRead` never queues for a lock itself. It can stall behind a `SET`, or behind the load of a large
+    /// collection, that is waiting for a lock.
     func interruptStalledRead(at now: Instant) {
         guard let read = self.pendingRead, now.since(max(read.beganAt, self.forwardAt)) >= Self.stalledReadTimeout,
             read.names.contains(where: { self.executor.store.usesBallots(in: $0.bucket) })
@@ -149,7 +150,8 @@ extension Execution {
 
     private func isAsSeen(_ key: KeyState) -> Bool {
         guard let seen = self.transaction.key(named: key.name), seen.version == key.version else { return false }
-        // The write could revive a field that expired, and was reported as expired, before the key was locked.
+        // Writing the key could revive a hash field that expired, and was reported as expired, before the key was
+        // locked.
         return !(seen.isChanged && key.hasExpiringFields && self.executor.store.usesBallots(in: key.name.bucket))
     }
 }

@@ -3,14 +3,15 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// One transaction in the executor. Nothing is written until all its work has run, so an earlier failure has no effect.
+/// One transaction in the executor. Nothing is written until all its jobs have run, so an earlier failure has no
+/// effect.
 package final class Execution {
     /// How the keys are locked and written.
     enum Way: Equatable {
         /// The keys are only read, without locks.
         case unlocked
-        /// Each key has its own lease, unless a sender opts out. Used for one key, or if an atomic commit is
-        /// impossible.
+        /// Each key is locked with its own lease, unless `RequestSender.takesLock` is false. Used for one key, or if an
+        /// atomic commit is impossible.
         case leases
         /// All keys are locked and written together, in the node's transaction with this ID.
         case atomic(RequestID)
@@ -23,13 +24,13 @@ package final class Execution {
     static let renewInterval = TimeSpan.milliseconds(500)
     /// Locks are no longer renewed after this long without progress. A script may wait a long time for a process.
     static let stuckAfter = TimeSpan.seconds(10)
-    /// After losing a lock, the execution retries until both limits are exceeded.
+    /// After losing a lock, the execution retries until both this number of attempts and this time are exceeded.
     private static let (attemptsMax, retryTimeout) = (3, TimeSpan.seconds(3))
     /// The maximum number of restarts that add undeclared keys.
     private static let extensionsMax = 64
     /// If an execution fails after this long, the work queued behind it fails at once.
     static let slowFailure = TimeSpan.seconds(1)
-    /// Jobs that have not started after this long are left for the next execution, so that other nodes get the keys.
+    /// Jobs that have not started after this long are requeued, so that other nodes can lock the keys in between.
     private static let turnMost = TimeSpan.milliseconds(100)
 
     /// The keys, with the changes that the work has made so far.
@@ -41,9 +42,9 @@ package final class Execution {
     /// The undeclared key that was read last, if no other read ran concurrently with it.
     var lastReadAlone: ObjectName?
     var mode: Executor.Mode
-    /// Whether the work consists of single-key commands. A long list may still turn it into a transaction.
+    /// Whether the work consists of single-key commands. Changing a long list may still need a transaction.
     private let isPlain: Bool
-    /// Whether lists may be sealed into segments, and how many segment reads there have been.
+    /// Whether list elements may be sealed (moved into segments), and the number of segment reads so far.
     var (maySeal, segmentReads) = (false, 0)
     /// See `Transaction.allowsUndo`.
     private var allowsUndo = false
@@ -70,8 +71,8 @@ package final class Execution {
     /// The key of this execution in `Executor.renewing`.
     private var number: UInt64?
     private(set) var (attempts, extensions) = (0, 0)
-    /// Whether the transaction may read a key from only one replica. An attempt after a conflict instead reads and
-    /// repairs all replicas, and closes open promises as it reads.
+    /// Whether the transaction may read a key from only one replica. After a conflict, it instead reads and repairs all
+    /// replicas, and settles unfinished writes of strict keys as it reads (see `Store.leavesPromiseOpen`).
     var defersValidation = true
     /// The cluster time just before the latest lease was requested.
     private(set) var leaseRequestedAt = WallTime(milliseconds: 0)
@@ -96,7 +97,7 @@ package final class Execution {
         self.queue = queue
         self.sender = sender
         self.isPlain = !mode.contains(.exclusive)
-        // Sealing a list is a transaction, which would ignore the quorums of a sender.
+        // Sealing a list needs a transaction, which would ignore the quorums of `sender`.
         self.maySeal = sender == nil && executor.store.diskFormat >= .segments
         self.way = mode.contains(.readOnly) ? .unlocked : .leases
         self.transaction = Transaction(at: WallTime(milliseconds: 0))
@@ -119,7 +120,7 @@ package final class Execution {
                 case .success(let key):
                     self.forwardAt = self.executor.store.instant
                     self.apply(to: CollectionOfOne(key))
-                // A large collection is being loaded.
+                // A large collection is being loaded, and the retry waits for it without locks.
                 case .failure(.conflict) where self.way != .unlocked: self.retry()
                 case .failure(let failure): self.end(.failed(failure))
                 }
@@ -241,8 +242,8 @@ package final class Execution {
         }
     }
 
-    /// Requests all locks at once without waiting. If one is taken, the locks after it are released and then acquired
-    /// in order. An execution thus waits only for a key above all that it holds, which prevents deadlock.
+    /// Requests all locks at once without waiting. If a key is busy, the later locks are released and then acquired in
+    /// order. An execution thus waits only for a key that sorts after all its locked keys, which prevents deadlock.
     private func readTogether() {
         var found = [KeyState?](repeating: nil, count: self.names.count)
         var failure: Failure?
@@ -276,7 +277,7 @@ package final class Execution {
             case .success(let key):
                 keys.append(key)
                 self.readInOrder(after: keys.takeAll())
-            // A large collection is being loaded.
+            // A large collection is being loaded, and the retry waits for it without locks.
             case .failure(.conflict) where self.way != .unlocked: self.retry()
             case .failure(let failure): self.end(.failed(failure))
             }
@@ -338,7 +339,7 @@ package final class Execution {
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
         guard self.executor.store.isTurnOver else { return self.resume() }
-        // Memory for a single key is reserved only if it has to wait. Waiting must leave enough memory for the reply.
+        // Reserve memory for a single key only if its work is deferred. Defer it only if room for the reply remains.
         if self.reservation.bytes == 0, self.names.count == 1 {
             let bytes = self.count(self.transaction.keys[0])
             guard self.executor.memory.hasRoom(for: 4 * bytes) else { return self.resume() }
@@ -389,10 +390,10 @@ package final class Execution {
         if self.undeclared.isEmpty { self.commit() } else { self.validate(then: self.commit) }
     }
 
-    /// Whether the jobs that arrived after the read of a strict key began must be left for another read.
+    /// Whether the jobs that arrived after the read of a strict key began must wait for another read.
     ///
-    /// The lock may have been lost before they arrived, and another node may have written since. Only a write would
-    /// reveal that.
+    /// The lock may have been lost before they arrived, and another node may have written since. Only a write by this
+    /// execution would detect that.
     var leavesLateJobs: Bool {
         self.jobs.count > self.earlyCount && !self.transaction.hasWrites
             && self.executor.store.usesBallots(in: self.names[0].bucket)
@@ -454,8 +455,8 @@ package final class Execution {
         self.ticket.take()?.release(at: self.executor.store.instant)
     }
 
-    /// Requeues each job to run alone if a single job may have caused the error, so that it does not fail the others.
-    /// After a slow failure, returns the waiting jobs, which would only wait as long again for the same keys.
+    /// If a single job may have caused the error, requeues each job to run alone, so that it does not fail the others.
+    /// After a slow failure, returns the waiting jobs for refusal, because they would wait as long for the same keys.
     private func sortOut(_ queue: Executor.Queue, after error: ExecutionError) -> [Executor.Job] {
         let took = self.executor.store.instant.since(self.beganAt)
         guard error.mayBeCausedByOneCommand(after: took) else {

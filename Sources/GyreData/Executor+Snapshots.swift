@@ -10,7 +10,7 @@ package struct ReadStart {
 
 /// Checks that reads of several keys without locks form a consistent snapshot (docs/internals/transactions.md).
 extension Executor {
-    /// Must be called before the first of the reads.
+    /// Returns the starting point to pass to `confirm`. Call this before the first of the reads.
     package func beginReads() -> ReadStart {
         ReadStart(instant: self.store.instant, collectionRounds: self.collectionRounds)
     }

@@ -6,11 +6,11 @@ package import GyreMessages
 package protocol Work: AnyObject {
     /// Runs the commands on the keys that were read. After a pause, it is called again to continue.
     func apply(to transaction: inout Transaction) -> Progress
-    /// Discards all results so far, because the execution starts over before its first write, as after a lost lock.
+    /// Discards all results so far. Called if the `Execution` restarts before its first write, as after a lost lock.
     func restart()
     /// Called once at the end. `error` is nil if all changes were written.
     func finish(_ error: ExecutionError?)
-    /// Whether the work consists of independent commands. Like jobs that the executor joins, it is atomic or fails.
+    /// Whether the work combines independent commands. If so, it fails unless it can commit atomically.
     var isJoined: Bool { get }
     /// The memory that is already reserved for the request. It also covers the same number of bytes of writes.
     var requestBytes: Int { get }
@@ -29,11 +29,11 @@ extension Work {
 package enum Progress {
     /// The work has finished, and its changes must be written.
     case done
-    /// The work has given up, and nothing is written. The work keeps the reason itself.
+    /// The work has given up, and nothing is written. The `Work` object itself records the reason.
     case abandoned
     /// The work has completed one step, and must be called again for the next.
     case unfinished
-    /// The work continues asynchronously, as a script does, and later resumes or abandons the execution.
+    /// The work continues asynchronously, as a script does, and later resumes or abandons the given `Execution`.
     case paused((Execution) -> Void)
 }
 
@@ -110,7 +110,7 @@ package final class Executor {
         static let skipsAdmission = Mode(rawValue: 32)
     }
 
-    /// Work with its keys, sorted.
+    /// A `Work` with its sorted keys and its mode.
     struct Job {
         let work: any Work
         let names: [ObjectName]
@@ -119,7 +119,7 @@ package final class Executor {
         var addsData = false
     }
 
-    /// The work that waits for an execution.
+    /// The jobs that wait until the running `Execution` has released their keys.
     final class Queue {
         var waiting: [Job] = []
         /// The number of jobs at the front that failed only because of other jobs. They run again without later jobs.
@@ -154,8 +154,8 @@ package final class Executor {
     private static let hashesMax = 65_536
     /// The maximum number of hashes that are checked in one batch, and the pause between batches in milliseconds.
     private static let (retirementsMax, retirementPause) = (512, 100 as UInt64)
-    /// The first sequence number for the IDs of locks and writes. It is far above those that connections use for plain
-    /// writes.
+    /// The first sequence number for the IDs of locks and writes. It is far above the numbers that connections use for
+    /// writes that bypass the executor, so that `owns` can tell them apart.
     private static let firstSequence: UInt64 = 1 << 63
 
     unowned let store: any Store
@@ -283,7 +283,7 @@ package final class Executor {
         execution.begin()
     }
 
-    /// Nil for work that never waits for admission.
+    /// Returns the window that must admit work on these keys, or nil if the work never waits for admission.
     private func admissionWindow(for names: [ObjectName], _ mode: Mode) -> AdmissionWindow? {
         guard mode.contains(.exclusive), !mode.contains(.skipsAdmission) else { return nil }
         return self.store.needsSlowOwner(names) ? self.slowOwnerWindow : self.window

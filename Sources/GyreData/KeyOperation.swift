@@ -3,9 +3,9 @@ package import GyreCausality
 package import GyreMessages
 import NIOCore
 
-/// What a `KeyOperation` does to its key, for HTTP, the command line and the Swift client alike.
+/// Validates and applies a `KeyOperation`. HTTP, the command line and the Swift client share these rules.
 extension KeyOperation {
-    /// Why the operation is invalid regardless of the key's value, or nil if it is valid.
+    /// The reason why the operation is invalid regardless of the key's value, or nil if it is valid.
     package var objection: Failure? {
         guard case .change(let change) = self else { return nil }
         guard change.edits.count <= CollectionChange.editsMax else {
@@ -81,7 +81,7 @@ extension CollectionChange {
             case .score(let member, let score): members.put(member, ByteBuffer(string: score.text))
             case .remove(let name): remove(name)
             case .removeFields(let prefix):
-                // A prefix counts once, so that repeating it cannot make the node scan the hash again and again.
+                // Process each prefix once, so that repeating it cannot make the node scan the hash again and again.
                 guard removedPrefixes.insert(prefix).inserted else { continue }
                 for place in before.place(of: prefix)..<before.count(at: 0) {
                     guard before[place].key.readableBytesView.starts(with: prefix.readableBytesView) else { break }

@@ -17,7 +17,7 @@ extension Executor {
     }
 }
 
-/// Sends the read and the write of an execution whose client has chosen their quorums and their timeout.
+/// Sends the read and the write of an `Execution` with the quorums and the timeout that its client has chosen.
 protocol RequestSender: AnyObject {
     /// Whether the key is locked from the read to the write.
     var takesLock: Bool { get }
@@ -102,7 +102,7 @@ private final class KeyOperationWork: Work, RequestSender {
             self.result = .failure(.overloaded)
             return .done
         }
-        // With this mark, a full disk accepts the write only if it does nothing but remove members.
+        // Count the operation as an addition, so that a full disk accepts it only if it just removes members.
         transaction.noteAddition()
         var random = transaction.random
         let rights = transaction.sealingTable?.rights(in: transaction.key.name.bucket)
@@ -115,7 +115,8 @@ private final class KeyOperationWork: Work, RequestSender {
         guard transaction.isChangedByCommand else { return .done }
         if let kind = transaction.key.kind {
             transaction.notify(KeyEvent.Class(kind), kind.changeEvent)
-            // Without a lock, the queue may have been emptied since the read, and a client may have blocked on it.
+            // Wake blocked clients. Without a lock, the key may have been emptied since the read, and a client may wait
+            // on it.
             if kind.isQueue { transaction.key.concernsReaders = true }
         } else {
             // A collection that has lost its last member is reported as `del` instead.

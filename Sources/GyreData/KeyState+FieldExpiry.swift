@@ -1,6 +1,6 @@
 import GyreCausality
 
-/// What client-side caching needs to know about the fields of a hash.
+/// The properties of a key that client-side caching uses to track the expiry of hash fields.
 extension KeyState {
     /// Whether the key is a hash in which at least one field has an expiry.
     var hasExpiringFields: Bool { self.kind == .hash && self.members?.hasExpiringMembers ?? false }

@@ -14,7 +14,7 @@ package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
     /// The collection was evicted from the cache each time before the command could run.
     case notCached
 
-    /// What failed and what to do, for every protocol.
+    /// The error message for all protocols, which says what failed and what to do.
     package var description: String {
         switch self {
         case .full:
@@ -51,7 +51,7 @@ extension KeyState {
 
     /// Builds the put of a large collection. Returns false, and does nothing, for any other collection.
     ///
-    /// A large collection keeps no hidden numbers, so the intent of its put mentions none.
+    /// A large collection keeps no `HiddenNumbers`, so the `Intent` of its put is not marked as having any.
     func encodeLarge(
         _ members: Collection, into put: inout PutRequest, mayAppend: Bool, workBytesMax: Int, removalTime: UInt64
     ) throws(KeyError) -> Bool {

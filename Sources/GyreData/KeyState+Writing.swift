@@ -20,9 +20,9 @@ extension KeyState {
     }
     var changedMembers: Collection? { self.hasOtherMembers ? self.members : nil }
     var hasOtherMembers: Bool { if case .members = self.edit { true } else { false } }
-    /// Whether even a journal entry with only its changes takes too long to encode on the node's thread.
+    /// Whether so many members have changed that even a journal entry takes too long to encode on the node's thread.
     var hasManyChanges: Bool { self.members?.changeCount ?? 0 > 16_384 }
-    /// How much of a full disk's reserve its write may use. Removing members is allowed over every protocol.
+    /// How much of a full disk's reserve the key's write may use. Removing members is allowed over every protocol.
     private var diskNeed: DiskNeed {
         let hasShrunk = self.hasOtherMembers && !self.hasGrown
         if hasShrunk, self.mayUseReserve || self.gainedAt == 0 { return .removal }
@@ -55,7 +55,7 @@ extension KeyState {
         var intent = Intent(expiry: self.expiry)
         if !self.exists, byRules {
             put.metadata = Counter.ending
-            // The node has only the tail of a journal.
+            // Include the removed increments (`HiddenNumbers`), because the node has only the tail of a journal.
             if var members = self.stored?.journal?.all, members.hasNumbers, !self.wasLarge {
                 members.removeAll()
                 intent.note(members)
@@ -85,7 +85,7 @@ extension KeyState {
         case .none, .sum, .hyperLogLog, .members: break
         }
         if let kind = self.kind {
-            // Another region can replay only those entries that list their hidden numbers.
+            // Another region can replay only those journal entries that list removed increments (`HiddenNumbers`).
             let isListed = self.stored?.version.listsHiddenNumbers ?? false
             let listsHidden = byRules && (isListed || isLinked && self.format >= .regionReplay)
             try self.encode(
@@ -104,8 +104,8 @@ extension KeyState {
         return .put(put)
     }
 
-    /// Adapts a put for a replay. It also supersedes the other region's version, and it uses majority quorums so that
-    /// the bucket's W cannot stall the link.
+    /// Adapts a put that merges another region's writes. The put then also supersedes that region's version, and uses
+    /// majority quorums so that the bucket's W cannot stall the link between the regions.
     private static func prepare(
         _ put: inout PutRequest, _ intent: inout Intent, for replay: Replay, context: VersionVector
     ) {
@@ -118,7 +118,7 @@ extension KeyState {
         intent.set(.replays)
     }
 
-    /// Builds the delete for a bucket whose siblings do not merge by the rules. It removes exactly what was read, so
+    /// Builds the delete for a key for which `Store.mergesByRules` is false. It removes exactly what was read, so
     /// concurrent writes and concurrently added members survive.
     private func removal(of found: Version, from put: PutRequest) -> ClientRequest {
         var put = put
@@ -172,7 +172,7 @@ extension KeyState {
             intent.note(members)
             intent.set(.listsHidden, if: listsHidden && members.hasHidden)
         }
-        // A journal whose earlier entries do not list their hidden numbers is rewritten once.
+        // A journal whose earlier entries do not list their removed increments is rewritten once.
         let hasUnlisted =
             listsHidden && self.stored.map { $0.version.hasHiddenNumbers && !$0.version.listsHiddenNumbers } ?? false
         if mayAppend, !hasUnlisted, let entry = self.stored?.journal?.entry(for: members, listsHidden: listsHidden) {

@@ -35,11 +35,11 @@ package struct KeyState: Sendable {
         }
     }
 
-    /// The data that the write of a replay needs besides the members. It is boxed like `Stored`.
+    /// The data, besides the members, for a write that merges another region's writes. It is boxed like `Stored`.
     final class Replay: Sendable {
         /// The other region's writes that the replay supersedes.
         let context: VersionVector
-        /// Nil if the replay only joins the local siblings.
+        /// The merged timestamps and expiry, or nil if the write only merges the local siblings.
         let head: MergedHead?
 
         init(context: VersionVector, head: MergedHead?) {
@@ -105,8 +105,8 @@ package struct KeyState: Sendable {
     /// Whether a client that is blocked on the stream under this key may now get another reply.
     var concernsReaders = false
 
-    /// The number of the current access within the transaction. The four fields below record this number, or 0 for
-    /// never, and the transaction orders its writes by them.
+    /// The number of the current access to a key within the transaction. `changedAt` and the three fields after it
+    /// record this number, or 0 for never, and `Transaction.stages` orders the writes by them.
     var access = 1
     private(set) var changedAt = 0
     /// The accesses at which the key last gained a member, gave up data that may move to another key, and was deleted.
@@ -133,7 +133,7 @@ package struct KeyState: Sendable {
             self.kind = latest.collectionKind
             let stored = Stored(latest, isHead || latest.journal == nil ? nil : journal(latest))
             (self.context, self.stored, self.members) = (siblings.context, stored, stored.journal?.all)
-            // A deleted counter or collection is stored as an expired value, which a very slow clock would show.
+            // A deleted counter or collection is stored as an expired value. Hide it even if the clock is far behind.
             guard !latest.metadata.isEnding else { return }
             (self.value, self.expiry) = (latest.value, latest.expiry?.milliseconds)
             if !isHead, latest.isStringJournal {
@@ -191,7 +191,7 @@ package struct KeyState: Sendable {
     /// The version that was read.
     package var version: KeyVersion { KeyVersion(stamp: self.stamp, context: self.context) }
 
-    /// Whether the key was written since `earlier` was read, even by a write that is deleted, hidden or not yet stored.
+    /// Whether the key was written since `earlier` was read. Deleted, hidden and uncommitted writes count too.
     package func isChanged(since earlier: KeyVersion) -> Bool {
         self.isChanged || self.stamp != earlier.stamp || !earlier.context.descends(from: self.context)
     }
@@ -360,11 +360,11 @@ package struct KeyState: Sendable {
         (self.isReplaced, self.hasNewLifetime) = (true, false)
     }
 
-    /// Notes that the data removed next may move to another key, which must then be written first.
+    /// Notes that the data removed next may move to another key. That other key must then be written first.
     package mutating func noteHandOver() { if self.exists { self.handedOverAt = self.access } }
 
-    /// Makes a hollow collection expire, so that it disappears from listings. It is not deleted, because a delete could
-    /// not be undone when a wrong clock is corrected.
+    /// Makes a collection without visible members expire, so that it disappears from listings. It is not deleted,
+    /// because a delete could not be undone when a wrong clock is corrected.
     mutating func retire() {
         guard self.isHollow, case .none = self.edit else { return }
         self.isReplaced = false
@@ -373,12 +373,13 @@ package struct KeyState: Sendable {
         )
     }
 
-    /// Forces a write of the unchanged key, which makes the state that was read final.
+    /// Forces a write of the unchanged key, so that no earlier, unfinished write can still change the value that was
+    /// read.
     mutating func touch() {
         if !self.isChanged, self.context != VersionVector() { (self.edit, self.isTouched) = (.expiry, true) }
     }
 
-    /// Takes the collection that results from merging another region's writes, or from joining the siblings.
+    /// Sets the collection that results from merging another region's writes, or from merging the local siblings.
     mutating func replay(_ members: Collection, _ replay: Replay) {
         self.members = members
         self.value = ByteBuffer()
@@ -403,7 +404,7 @@ package struct KeyState: Sendable {
         }
         if let bytes { return self.bytes > bytes }
         guard let before = self.stored.flatMap({ $0.journal?.all ?? Collection($0.version) }) else { return true }
-        // A pop can add a byte to the reference of a segment.
+        // A pop can make a segment reference one byte longer, which must not count as growth.
         if kind == .list, let list = self.members, list.length < before.length,
             list.unsealedBytes <= before.unsealedBytes
         {
@@ -414,7 +415,7 @@ package struct KeyState: Sendable {
 }
 
 extension Collection {
-    /// A size that every removal lowers. Lists use their length, because a pop does not shrink a long list's head.
+    /// A size that every removal lowers. Lists use their length, because a pop may not shrink a long list's record.
     fileprivate var extent: Int { self.kind == .list ? self.length : self.bytes }
 
     /// Adds to a hash field and returns the sum. A missing field counts as 0, and the field's TTL is kept.

@@ -48,9 +48,9 @@ package final class KeyTraffic {
         var bytesAtStride = 0
     }
 
-    /// Requests until the next sample.
+    /// The number of requests until the next sample.
     private var countdown: UInt64 = 0
-    /// Requests from one sample to the next, on average.
+    /// The average number of requests from one sample to the next.
     private var stride: UInt64 = 1
     private var random: SeededRandom
     private var current = Second(began: .start)
@@ -103,8 +103,8 @@ package final class KeyTraffic {
         self.drawGap()
     }
 
-    /// Draws a random gap. With a fixed gap, a client that cycles through a few keys could always be sampled at the
-    /// same key.
+    /// Chooses a random number of requests until the next sample. With a fixed number, a client that cycles through a
+    /// few keys could always be sampled at the same key.
     private func drawGap() {
         self.countdown = 1 + self.random.below(2 * self.stride - 1)
         self.current.requests += self.countdown

@@ -18,7 +18,7 @@ private final class ReplayWork: Work {
     private let request: ReplayRequest
     private unowned let store: any Store
     private let then: (ReplayOutcome) -> Void
-    /// The outcome if the execution succeeds; nil until the work has run.
+    /// The outcome to report if the commit succeeds. Nil until `apply` has run.
     private var outcome: ReplayOutcome?
 
     init(_ request: ReplayRequest, store: any Store, then: @escaping (ReplayOutcome) -> Void) {
@@ -104,7 +104,7 @@ private final class ReplayWork: Work {
     }
 
     /// Stores the merged members. An empty result is not stored, because that would be a delete that no client has
-    /// made. The siblings hide the key instead.
+    /// made. Both versions then remain as siblings, which read as a missing key.
     private func take(_ members: Collection, _ replay: KeyState.Replay, into key: inout KeyState) {
         guard !members.isEmpty(at: key.now) else { return }
         var members = members

@@ -7,7 +7,8 @@ extension Executor {
     /// How many names are tried. If none of them has a quorum, the first is used and the write reports the failure.
     private static let candidatesMax = 64
 
-    /// Returns the family for new segments of the list `name`, which already references the families in `referenced`.
+    /// Returns the family (see `SegmentSweep`) for new segments of the list `name`, which already references the
+    /// families in `referenced`.
     ///
     /// Each key has a fixed sequence of families that begins with its token. A family that the list references is
     /// preferred, because the list is already registered there. Otherwise the first family whose registry has a write

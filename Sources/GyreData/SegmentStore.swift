@@ -13,7 +13,7 @@ final class SegmentStore {
     private let bytesMax: Int
     private var known: [ObjectName: (key: KeyState, usedAt: Instant)] = [:]
     private var reservation: Reservation
-    /// After a failure to seal, lists that still have room are not sealed until this time.
+    /// After a failure to store segments, lists that still have room get no new segments until this time.
     var restsUntil = Instant.start
 
     init(_ store: any Store, _ memory: any Memory, timeout: TimeSpan) {
@@ -82,14 +82,15 @@ extension SegmentID {
 }
 
 extension ObjectName {
-    /// Decodes the name of a list from a field of a registry. Returns nil if the field is a pin.
+    /// Decodes the name of a list from a field of a segment registry (see `SegmentSweep`). Returns nil if the field is
+    /// a pin, with which a restore or import protects the segments that it is writing.
     package init?(registryField field: ByteBuffer, value: ByteBuffer) {
         guard value.readableBytes == 0 else { return nil }
         var reader = ByteReader(field)
         try? self.init(decoding: &reader)
     }
 
-    /// The field that represents this list in a registry.
+    /// The field that represents this list in a segment registry.
     package var registryField: ByteBuffer {
         var writer = ByteWriter()
         self.encode(into: &writer)

@@ -3,8 +3,10 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Deletes the segments that no list references any more. After a failure, the next sweep tries again. The proof of
-/// correctness is in docs/internals/collections.md#garbage-collection-of-segments.
+/// Deletes the segments that no list references any more. After a failure, the next sweep tries again.
+///
+/// The segments that one key has created form a *family*, whose *registry* is a hash of the lists that may reference
+/// them. The proof of correctness is in docs/internals/collections.md#garbage-collection-of-segments.
 final class SegmentSweep {
     private static let interval = TimeSpan.seconds(10)
 
@@ -58,7 +60,7 @@ final class SegmentSweep {
                 if let id { self.families[number]?.unnamed.insert(id) }
             }
             if let next = page.next { return self.list(from: next) }
-            // A segment from another region arrives before the head that references it.
+            // Wait for other regions, because their segments arrive before the list that references them.
             if self.families.isEmpty { self.next() } else { self.awaitRegions(then: self.next) }
         }
     }
@@ -105,7 +107,8 @@ final class SegmentSweep {
             } then: {
                 let hasIdle = family.unnamed.isEmpty && family.busy.count < family.holders.count
                 guard hasIdle || !family.due.isEmpty else { return self.next() }
-                // The local locks do not wait for a transaction that has registered a list in another region.
+                // Wait for other regions, because local locks do not wait for a transaction that has registered a list
+                // there.
                 self.awaitRegions { self.prove(family) }
             }
         }
@@ -120,12 +123,12 @@ final class SegmentSweep {
                     return self.note(key, in: family)
                 }, then: done)
         } then: {
-            // Another region may have renamed the list before it received these writes.
+            // Another region may have renamed a list before it received the writes above.
             self.awaitRegions { self.recheck(family) }
         }
     }
 
-    /// Reads the lists again, because another region may have sealed one meanwhile without registering it again.
+    /// Reads the lists again, because another region may have added segments to one without changing the registry.
     private func recheck(_ family: Family) {
         self.each(self.executor.store.isLinked ? family.holders : []) { name, done in
             self.read(name) { done($0.map { self.note($0, in: family) } ?? false) }

@@ -19,7 +19,7 @@ package protocol Store: AnyObject {
     var isTimeDisputed: Bool { get }
     /// The format of the node's disk. Every node of the cluster runs a version that can read it.
     var diskFormat: FormatVersion { get }
-    /// Whether there is another region.
+    /// Whether the cluster is linked to another region.
     var isLinked: Bool { get }
     /// The regions that may write lists; nil if the cluster is not a region.
     var sealingTable: SealingTable? { get }
@@ -44,7 +44,7 @@ package protocol Store: AnyObject {
     func hasSlowOwner(_ name: ObjectName) -> Bool
     /// Whether a write to one of these objects has to wait for a slow or unresponsive owner.
     func needsSlowOwner(_ names: [ObjectName]) -> Bool
-    /// The W of the key, or a majority if that is larger.
+    /// Returns the write quorum W of the key, or a majority if that is larger.
     func safeWrites(like name: ObjectName) -> QuorumSize
     /// Sends a request to the node. `then` is called once.
     func ask(_ request: ClientRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void)
@@ -62,7 +62,7 @@ package protocol Store: AnyObject {
     func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits
     /// More than half of N.
     var majority: Int { get }
-    /// Whether the siblings of that key are read as `Heads`.
+    /// Whether the siblings of that key are merged by the rules for `conflicts=lww` (see `Heads`).
     func mergesByRules(_ name: ObjectName) -> Bool
     /// Counts commands that ran with weaker guarantees than a single atomic transaction.
     func count(_ shortfall: TransactionShortfall)
@@ -70,7 +70,7 @@ package protocol Store: AnyObject {
     func release(_ lock: RequestID)
     /// Extends the lease of a lock.
     func renew(_ lock: RequestID)
-    /// Whether an earlier write that failed could still take effect if nothing is written under this lock.
+    /// Whether an earlier, failed write of a strict key could still take effect if nothing is written under this lock.
     func leavesPromiseOpen(_ lock: RequestID) -> Bool
     /// The remaining time in which the key may be written under this lock.
     func leaseLeft(of lock: RequestID) -> TimeSpan

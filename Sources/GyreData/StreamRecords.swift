@@ -5,7 +5,8 @@ package import NIOCore
 /// The keys of the stream members that are not entries. They sort after all entries. Their encoding, like that of the
 /// values below, must not change (docs/internals/storage-format.md).
 enum StreamKey {
-    /// The kinds of members of which a group can have several.
+    /// The kinds of members of which a group can have several. `late` marks an undelivered entry that arrived after the
+    /// group's cursor had passed its ID.
     enum Part: UInt8, CaseIterable { case consumer, pending, late }
 
     static let header = Self.prefix(0)

@@ -1,7 +1,7 @@
 import GyreCausality
 package import NIOCore
 
-/// Consumer groups. These methods require a reconciled stream. A stream is always reconciled inside `change`.
+/// Consumer groups. These methods require that `reconcile` has merged concurrent writes, as it has inside `change`.
 extension StreamState {
     // MARK: - Groups
 
@@ -95,7 +95,7 @@ extension StreamState {
         self.all(StreamKey.prefix(.late, of: group)) { key, _ in EntryID(key: key) }.filter(self.contains)
     }
 
-    /// Returns the next entries that have not been delivered to the group, beginning with the late ones.
+    /// Returns the next entries that have not been delivered to the group, beginning with those of `late(in:)`.
     package func undelivered(to group: GroupCursor, most: Int) -> [EntryID] {
         let late = Array(self.late(in: group.name).prefix(most))
         return late + (self.place(after: group.lastID)..<self.count).prefix(most - late.count).map(self.id(at:))

@@ -6,7 +6,7 @@ import NIOCore
 extension StreamState {
     private typealias Written = (id: EntryID, dot: Dot?)
 
-    /// One of the concurrent headers. It represents all the writes to the stream that its writer had seen.
+    /// One of several concurrent stream headers. It represents all the writes to the stream that its writer had seen.
     private struct Side {
         let header: StreamHeader
         let dot: Dot?
@@ -14,7 +14,7 @@ extension StreamState {
         func hasSeen(_ dot: Dot?) -> Bool { dot == self.dot || dot.map(self.header.seen.covers) ?? false }
     }
 
-    /// A reconciled copy, which shows the stream as the next write will see it.
+    /// A copy with concurrent writes merged, which shows the stream as the next write will see it.
     package var reconciled: StreamState {
         var stream = self
         stream.reconcile()

@@ -12,7 +12,7 @@ package struct StreamState: Sendable {
     package private(set) var count: Int
     /// The header. If there are concurrent headers, each field has the maximum of their values.
     package var header = StreamHeader() { didSet { self.needsHeader = true } }
-    /// Whether one writer has seen all entries and cursors.
+    /// Whether no concurrent writes remain to be merged, because one writer has seen all entries and cursors.
     var isReconciled: Bool
     /// Whether the header must be written. Every change to an entry or a cursor writes it, so that concurrent changes
     /// leave several headers.
@@ -136,8 +136,8 @@ extension Collection {
         self.kind == .stream ? self.place(of: StreamKey.header) : self.isLong ? self.length : self.count(at: now)
     }
 
-    /// A copy for another key or a restore. The copy loses the dots of the members, so a stream is reconciled first to
-    /// record its late entries.
+    /// A copy for another key or a restore. The copy loses the dots of the members, so a stream first records the
+    /// entries that concurrent writes have added behind a group's cursor.
     package var copied: Collection {
         guard self.kind == .stream else { return self.anew }
         var members = self

@@ -72,8 +72,8 @@ package struct StreamValue: Equatable, Sendable {
     /// An empty stream.
     package init() {}
 
-    /// Reads a collection of the kind `stream`. The cursor of a group with late entries is moved back before the first
-    /// of them, because other stores would skip them.
+    /// Reads a collection of the kind `stream`. If a group has undelivered entries behind its cursor, the cursor is
+    /// moved back before the first of them, because other stores would skip them.
     package init(_ members: Collection) {
         let stream = StreamState(members).reconciled
         self.entries = (0..<stream.count).map { stream[$0] }

@@ -55,9 +55,9 @@ package struct Transaction: Sendable {
     package var missing: [ObjectName] = []
     /// Whether a script is calling the commands.
     package var isInScript = false
-    /// Whether a list may exceed the size limit of a collection, because the commit can seal it.
+    /// Whether a list may exceed the size limit of a collection, because the commit can move elements into segments.
     package internal(set) var maySeal = false
-    /// When lists are sealed, and by which region.
+    /// Decide when list elements are moved into segments, and by which region.
     package internal(set) var sealingRule = SealingRule()
     package internal(set) var sealingTable: SealingTable?
     var segments = SegmentsRead()
@@ -197,8 +197,8 @@ package struct Transaction: Sendable {
     /// The indices of the keys to write, grouped into stages. The keys of a stage are written concurrently, after the
     /// previous stage has been stored.
     ///
-    /// A crash may leave only the first stages written. The order ensures that a job's data exists before its entry in
-    /// a queue. A moved element may briefly be in both keys, but is never lost.
+    /// A crash may leave only the first stages written. The order ensures that an application's data is stored before
+    /// the queue entry that refers to it. A moved element may briefly be in both keys, but is never lost.
     var stages: [[Int]] {
         var (plain, deleted, queues, sources, shrunk): ([Int], [Int], [Int], [Int], [Int]) = ([], [], [], [], [])
         for (place, key) in self.keys.enumerated() where key.needsWrite {

@@ -19,9 +19,9 @@ extension Executor {
     /// Hands a request to the node, and calls the closure once with the response.
     package typealias Ask = (ClientRequest, @escaping (ClientResponse) -> Void) -> Void
 
-    /// Reads a key without a lock. Of a cached collection only the changes since the last read are transferred.
+    /// Reads a key without a lock. For a cached collection, only the changes since the last read are transferred.
     ///
-    /// - Parameter positions: The members that are to be shown. Of a long list only their segments are read.
+    /// - Parameter positions: The members to show. For a long list, only the segments that contain them are read.
     package func readPage(
         _ get: GetRequest, positions: Range<Int>, ask: @escaping Ask,
         then: @escaping (Result<ValuePage, Failure>) -> Void
@@ -34,7 +34,7 @@ extension Executor {
 private final class PageRead: RequestSender {
     /// A page of a long list ends after this many bytes of segments, because one element can have 16 MiB.
     private static let segmentBytesMax = 4 << 20
-    /// The list is read without a lock, so a segment may be consumed and deleted after the head was read.
+    /// The limit on reads of the list. No lock is held, so a segment may be deleted after the list was read.
     private static let attemptsMax = 3
 
     let takesLock = false

@@ -8,8 +8,8 @@ struct AdmissionLimit {
     /// A size is a sum of weights. The minimum admits 32 transactions of two keys, which can still share an fsync.
     static let sizes = 128...16_384
     static let initialSize = 256
-    /// The tolerated queueing delay. A transaction has at least two round trips, so each of them stays well below the
-    /// retransmission timeout.
+    /// The tolerated queueing delay of a transaction. It is spread over at least two round trips, so each round trip
+    /// stays well below the retransmission timeout.
     private static let queueingMax = TimeSpan.milliseconds(150)
     private static let samplesMin = 16
     private static let quickLatency = TimeSpan.milliseconds(50)
@@ -47,7 +47,7 @@ struct AdmissionLimit {
         self.round = Round(beganAt: now)
     }
 
-    /// Returns to the initial size, because the next burst may consist of more expensive transactions.
+    /// Resets `size` after an idle period, because the next burst may consist of more expensive transactions.
     mutating func noteIdle(at now: Instant) {
         self.size = Self.initialSize
         self.commonLatency = .zero
@@ -61,7 +61,7 @@ struct AdmissionLimit {
         self.baseline = wasSmallest ? latency : min(self.baseline, latency)
         let target = self.baseline + Self.queueingMax
         guard latency > target || self.round.peakWeight >= self.size else {
-            // Only a size that was used is known to be safe.
+            // The window was not full. Limit its size to twice the peak use, because a larger one is untested.
             self.size = max(Self.initialSize, min(self.size, 2 * self.round.peakWeight))
             return
         }

@@ -21,7 +21,7 @@ package final class AdmissionWindow {
             self.window = window
         }
 
-        /// Whether others have had to wait for admission since this transaction began.
+        /// Whether other transactions have had to wait for admission since this one was admitted.
         var sawOverload: Bool { self.window?.lastWait.map { $0 >= self.admittedAt } ?? false }
 
         /// Ends the transaction, and admits others in its place.
@@ -30,7 +30,7 @@ package final class AdmissionWindow {
             self.window?.admit(at: now)
         }
 
-        /// Ends a transaction's wait for a key. No other transaction is admitted, because this one is about to run.
+        /// Returns the ticket of a queued transaction that is about to run, without admitting another in its place.
         func end(at now: Instant) { self.window?.end(self, at: now) }
     }
 
@@ -53,7 +53,7 @@ package final class AdmissionWindow {
     private var limit = AdmissionLimit()
     private var waiting = CircularBuffer<Waiter>()
     private var tickets: [Ticket] = []
-    /// The sum of the weights of the tickets that count.
+    /// The total weight of the tickets that have neither ended nor stalled.
     private var weight = 0
     private var lastUse = Instant.start
     private var lastWait: Instant?
@@ -84,10 +84,10 @@ package final class AdmissionWindow {
         return ticket
     }
 
-    /// Stops counting stalled transactions, and refuses those that have waited too long.
+    /// Stops counting stalled transactions, and refuses the waiting ones that have exceeded `waitMax`.
     package func onTick(at now: Instant) {
-        // If most transactions are slow, those without locks are waiting for each other. Admitting more would prolong
-        // the wait.
+        // If most transactions are slow, those without locks are waiting for each other. They keep their slots for
+        // longer, because admitting more transactions would prolong the wait.
         let lockTimeout = max(Self.stalledAfter, self.limit.commonLatency * 8)
         for ticket in self.tickets {
             let timeout = ticket.hasLocks ? Self.stalledAfter : lockTimeout
