@@ -2,12 +2,12 @@ import GyreBase
 
 /// The peers to which this node has a link, grouped by whether they support `FormatVersion.directMessages`.
 struct PeerLinks {
-    /// Up to this many members, offers and the reports about blocked clients go to every node.
+    /// Up to this many members, each `Offer` and each report about blocked clients goes to every node.
     static let smallClusterMax = 9
 
-    /// The peers that read the format, sorted.
+    /// The peers that support `FormatVersion.directMessages`, sorted.
     private(set) var current: [NodeID] = []
-    /// The peers that rely on broadcasts, sorted.
+    /// The other peers, which rely on broadcasts, sorted.
     private(set) var older: [NodeID] = []
 
     func contains(_ node: NodeID) -> Bool { self.current.contains(node) || self.older.contains(node) }

@@ -23,7 +23,7 @@ package protocol RedisHost: Store {
     var nodesNeeded: Int { get }
     /// Whether there is a link to `node`, and that node supports `format`.
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool
-    /// False for a node that was removed.
+    /// Whether `node` is a member of the cluster. False for a node that was removed.
     func isMember(_ node: NodeID) -> Bool
     /// How many members the ring has.
     var memberCount: Int { get }
@@ -55,7 +55,7 @@ package protocol RedisHost: Store {
 
     /// The SHA-1 of a script, in hexadecimal.
     func hash(ofScript body: ByteBuffer) -> String
-    /// False after `--scripts off`.
+    /// Whether scripts are enabled. False after `--scripts off`.
     var runsScripts: Bool { get }
     /// Compiles a script or library. `then` receives the error if that fails. On success, it receives nil for a script,
     /// and `+` followed by the functions for a library.

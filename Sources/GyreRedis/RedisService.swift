@@ -163,13 +163,13 @@ package final class RedisService {
         self.notifications.send(change)
     }
 
-    /// These tombstones are about to be removed.
+    /// Handles tombstones that garbage collection is about to remove.
     package func onCollecting(_ marks: [TombstoneMark]) {
         self.executor.onCollecting()
         self.watches.onCollecting(marks, in: self)
     }
 
-    /// Keys have expired.
+    /// Reports expired keys to subscribers and tracking clients.
     package func onExpired(_ names: [ObjectName]) {
         for name in names { self.notifications.send(KeyEvent(name, .expired, "expired")) }
         for name in names { self.changeReporter.report(.expired(name)) }
@@ -185,7 +185,7 @@ package final class RedisService {
         self.sentinel.onPeerUp(node)
     }
 
-    /// The link to another node has closed.
+    /// Handles a closed link to another node.
     package func onPeerDown(_ node: NodeID) {
         self.links.remove(node)
         self.subscriptionExchange.onPeerDown(node)
@@ -224,7 +224,7 @@ package final class RedisService {
             self.blocked.onWake(name, nextSince: nextSince)
         case .woken(let name): self.waiterRegistry.onWoken(node, for: name)
         case .filledRecently(let name, let lookedAt, let age):
-            // The transit time of this message can at worst cause a needless read.
+            // Read the key again if the fill may have followed the read. Transit time at worst causes a needless read.
             if self.host.instant.since(lookedAt) >= age { self.blocked.onWake(name, nextSince: nil) }
         }
     }
@@ -242,7 +242,7 @@ package final class RedisService {
         self.host.ask(request, timeout: self.timeout, then: then)
     }
 
-    /// Reads the heads of keys concurrently, without locks. `then` receives the first failure, or nil.
+    /// Reads keys concurrently, without their values and without locks. `then` receives the first failure, or nil.
     func readHeads(_ names: [ObjectName], each: @escaping (KeyState) -> Void, then: @escaping (Reply?) -> Void) {
         var failure: Reply?
         Fanout.run(names.count) { place, fanout in

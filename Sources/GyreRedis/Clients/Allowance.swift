@@ -48,8 +48,8 @@ package final class Allowance: Rights {
         bucket == ScriptStore.bucket || bucket == FunctionCatalog.bucket
     }
 
-    /// The buckets of scripts and functions are shared by all users. A grant on `redis:*` covers their names, but is
-    /// not enough to write to them.
+    /// Returns why a write to the bucket of scripts or functions is refused, or nil. All users share these buckets, so
+    /// a grant on `redis:*` is not enough to write to them, although it matches their names.
     private func lack(onScripts need: AccessNeed, of name: UserName) -> String? {
         guard case .bucket(let permissions, let bucket) = need, Self.storesCode(bucket),
             permissions.contains(.write), self.rights.objection(to: .everywhere(.write), of: name) != nil
@@ -57,7 +57,7 @@ package final class Allowance: Rights {
         return self.rights.objection(to: .everywhere(.admin), of: name)
     }
 
-    /// The permissions that a user without rules has on a bucket without further checks.
+    /// Returns the permissions on a bucket that need no further checks for a user without ACL rules.
     package func plainPermissions(on bucket: ByteBuffer) -> Permissions {
         Self.storesCode(bucket) ? [] : self.rights.permissions(on: bucket)
     }

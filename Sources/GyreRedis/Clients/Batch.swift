@@ -36,7 +36,7 @@ final class Batch: Work {
     /// The source of each script, or the error to reply with instead.
     private var sources: [ScriptStore.Found] = []
     private var scriptsRun = 0
-    /// Whether scripts have run since the execution last reserved memory for the growth of the transaction.
+    /// Whether scripts have run since the `Execution` last reserved memory for the growth of the transaction.
     private var hasUnreservedGrowth = false
     private var replies: [Reply] = []
     /// The result of the next part, if it has run on a background thread.
@@ -157,7 +157,8 @@ final class Batch: Work {
     /// Runs one command.
     func apply(to transaction: inout Transaction) -> Progress {
         if self.hasUnreservedGrowth {
-            // The execution reserves that memory after every step, but not before a pause.
+            // Return once without running a command. The `Execution` reserves memory after a step, but not before a
+            // pause.
             self.hasUnreservedGrowth = false
             return .unfinished
         }
@@ -277,7 +278,7 @@ final class Batch: Work {
 
     func finish(_ error: ExecutionError?) {
         self.reservation.bytes = 0
-        // A batch that is too large runs again in parts, which are counted then.
+        // A batch that is too large runs again in parts, and each part counts its own traffic.
         if error != .tooLarge { self.noteTraffic() }
         let replies = self.replies.takeAll()
         let refusal = error == nil || error == .abandoned ? self.refusal : error.map(Reply.init)

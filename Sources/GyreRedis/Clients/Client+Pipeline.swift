@@ -14,8 +14,8 @@ extension Client {
             if !self.state.isSilent { self.connection?.write(reply, self.state.version) }
             return
         }
-        // A client can have any data echoed back, so the reply is charged like a value. Confirmations such as `QUEUED`
-        // or the header of an `EXEC` reply are no longer than an error, and are always sent.
+        // `ECHO` can return any data, so the reply counts against the memory limit like a value. Confirmations such as
+        // `QUEUED` or the header of an `EXEC` reply are no longer than an error, and are always sent.
         let bytes = reply.bytesExpected
         self.append(
             bytes > Reservation.itemBytes && !self.service.requests.admits(bytes) ? .overloaded : reply, charged: true)
@@ -59,7 +59,7 @@ extension Client {
         self.noteWaiting(command, joins: joins())
     }
 
-    /// Adds a plain `GET` or `SET` to the pipeline.
+    /// Adds a `GET` or `SET` that bypasses the executor to the pipeline.
     func enter(_ request: ClientRequest, _ row: Command, _ arguments: Arguments, _ name: ObjectName) {
         let isWrite = row.flags.contains(.write)
         let access = KeyAccess(isWrite ? .write : .read, name)
@@ -73,7 +73,7 @@ extension Client {
             self.noteWaiting(command, joins: .command(row, arguments, [name]))
         }
         guard let blocker, let written = blocker.written, !isWrite, command.stages == nil else { return }
-        // A newer write may be announced to a tracking client before this reply.
+        // A tracking client must read the key, because a newer write may be announced to it before this reply.
         guard self.tracker == nil else { return }
         // A `SET` that began before this read arrived may already have been replaced by another client's write.
         let hasBegunEarlier = blocker.start == nil && blocker.startedAt < command.startedAt
@@ -88,7 +88,7 @@ extension Client {
 
     /// Prepares a waiting command so that it can run in a `PipelineGroup` as `part`.
     private func noteWaiting(_ command: PendingCommand, joins part: Batch.Part?) {
-        // A watch must see the keys that its client reads.
+        // A read under `WATCH` runs on its own, because the `Watch` must record the versions that it finds.
         guard let part, let call = command.call, command.access.mode != .read || self.state.watch == nil else {
             return self.noteWaiting(command, joinable: nil)
         }
@@ -139,7 +139,7 @@ extension Client {
     @discardableResult
     func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) -> PendingCommand? {
         if let delayed = self.delayedWrite {
-            // Waiting gains nothing unless the next write would otherwise need a commit of its own.
+            // Start the delayed write now, unless this write would otherwise need a commit of its own.
             let needsOwnCommit = command.access.isWrite && command.access.follows(delayed.access)
             if delayed.followers.isEmpty, !needsOwnCommit { self.releaseDelayedWrite() }
         } else if self.hasMoreInput, self.pipeline.count == 1, command.mayLeadGroup {
@@ -266,7 +266,7 @@ extension Client {
         self.resume(command)
     }
 
-    /// Sends the reply of the first command, and the errors of the commands that were shed directly after it.
+    /// Sends the reply of the first command, and `-OVERLOADED` for each command that was refused directly after it.
     private func send(_ reply: Reply, of command: PendingCommand) {
         self.pipeline.removeFirst()
         if command.isSilent { self.connection?.wake() } else { self.connection?.write(reply, command.version) }

@@ -134,7 +134,7 @@ package final class Client {
 
     /// Refuses the command, and marks an open transaction as failed.
     package func refuse(_ reply: Reply) {
-        // An error from a handler is a failed call, which `reply` counts.
+        // If `uncounted` is set, a handler has thrown the error, and `reply` counts it as a failed call.
         if self.uncounted == nil { self.statistics.countRejection(self.last.command?.row, reply) }
         self.state.queue?.isBroken = true
         self.chargeQueue()
@@ -196,7 +196,7 @@ package final class Client {
                 return self.enter(
                     KeyAccess(.update, names), command.operation, bytes: arguments.keptBytes, job)
             }
-            // A listing counts as so many values that no other command starts while it runs.
+            // A listing counts as 128 expected values, which keeps other commands from starting while it runs.
             let values = names.isEmpty ? 128 : 1
             self.enter(
                 KeyAccess(.read, names), names.isEmpty ? .other : .get, bytes: arguments.keptBytes, values: values
@@ -269,8 +269,8 @@ package final class Client {
         }
     }
 
-    /// Returns a request that bypasses the executor, if the command has one. Reads never bypass it while the client
-    /// watches keys, because the watch has to see them.
+    /// Returns a request that bypasses the executor, if the command has one. Reads never bypass it after `WATCH`,
+    /// because the `Watch` must record the versions that they find.
     func plainRequest(_ command: Command, _ arguments: Arguments, _ names: [ObjectName]) throws -> ClientRequest? {
         guard let plain = command.plain, self.state.watch == nil || command.flags.contains(.write) else { return nil }
         guard !self.isTracked(command) else { return nil }
@@ -309,7 +309,7 @@ package final class Client {
     /// Returns the reply of a command that has changed nothing, or an error if there is no memory for that reply.
     private func bounded(_ reply: Reply) -> Reply { self.service.memory.refusal(ofReply: reply.bytesExpected) ?? reply }
 
-    // MARK: - The end
+    // MARK: - Disconnecting
 
     /// Handles the end of the client's input. A half-closed connection cannot be distinguished from a killed client, so
     /// a blocking command stops waiting.

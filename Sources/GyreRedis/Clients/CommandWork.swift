@@ -11,7 +11,7 @@ final class CommandWork: Work {
     private let arguments: Arguments
     private let names: [ObjectName]
     private let mode: Executor.Mode
-    /// The client's watch, which must see the keys that a read finds.
+    /// The client's `WATCH` state, which must record the versions that a read finds.
     private let watch: Watch?
     private let done: (Outcome) -> Void
     private var reply = Reply.null

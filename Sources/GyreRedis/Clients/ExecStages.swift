@@ -6,7 +6,7 @@ import GyreData
 /// other keys. Any other command is in the earliest stage that preserves the order on its own key. A stage begins when
 /// the previous one has finished.
 final class ExecStages {
-    /// A new stage begins after this many commands, so that the node has room for them.
+    /// A new stage begins after this many commands, so that the node is not overloaded by starting all at once.
     private static let commandsMax = 512
 
     private var count = 0
@@ -28,7 +28,7 @@ final class ExecStages {
     var feedsConsumers = false
     /// Whether a write has failed for a reason other than its arguments. If so, no further stage runs.
     var hasFailed = false
-    /// Whether stages are being filled or begun.
+    /// Whether commands are being added or stages started. Meanwhile, a finished command does not start the next stage.
     var isBusy = true
 
     /// Whether every stage has begun.

@@ -121,7 +121,8 @@ final class PerKeyCommand {
         service.ask(request) { response in
             if case .failed(let failure) = response { return done(.failure(.failed(failure))) }
             if self.versions != nil {
-                // A key without a version is read again under locks, which reports the failure.
+                // If decoding fails, the key has no version. It is then read again under locks, which reports the
+                // failure.
                 let key = try? KeyState(response, names[0], at: service.host.clusterTime, isHead: true)
                 self.versions?[names[0]] = key?.version
             }

@@ -115,7 +115,7 @@ final class PendingCommand {
     var call: Call?
     /// How the command can share a transaction with others. Nil if it cannot, or if it has started.
     var joinable: Joinable?
-    /// The number of groups that have failed while the command was a member.
+    /// The number of failed `PipelineGroup`s of which the command was a member.
     var failedGroups: UInt8 = 0
     /// Whether this is a write that had to wait for another command.
     var isDelayedWrite = false
@@ -129,7 +129,7 @@ final class PendingCommand {
     var isSilent: Bool
     /// Whether delayed messages are sent after this command's reply.
     var releasesMessages = false
-    /// The number of commands directly after this one that were shed.
+    /// The number of commands directly after this one that were refused with `-OVERLOADED`.
     var refusedBehind = 0
     /// The `EXEC` to which the command belongs, if its commands run individually.
     var stages: ExecStages?
@@ -233,7 +233,8 @@ struct Pipeline {
             let other = self.accesses[offset: place]
             if access.follows(other) { return self.commands[offset: place] }
             guard self.reads == 0, access.sharesQueue(with: other) else { continue }
-            // If that command has begun, no earlier write of another key is left.
+            // Once an earlier command in the same key's queue has begun, all writes of other keys before it have
+            // finished.
             if self.commands[offset: place].start == nil, self.commands[offset: place].stages == nil { return nil }
         }
         return nil

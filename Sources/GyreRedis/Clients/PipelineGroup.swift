@@ -66,7 +66,7 @@ struct PipelineGroup {
         guard !outside.contains(where: access.concerns) else { return false }
         let tokens = joinable.names.map(\.token.rawValue)
         let new = tokens.count { !self.tokens.contains($0) }
-        // A read of other keys would lock them needlessly.
+        // Leave out a read of other keys, because the group would lock them needlessly.
         if access.mode == .read, new > 0 || joinable.hasScript { return false }
         guard self.tokens.count + new <= Self.keysMax, self.partCount + joinable.parts.count <= Self.partsMax,
             self.bytes + command.request.bytes <= Self.bytesMax
@@ -166,7 +166,7 @@ extension Client {
     /// Completes the commands that have replies. The others wait again.
     private func end(_ group: PipelineGroup, replies: [Reply]) {
         let left = group.members.dropFirst(replies.count).filter { self.pipeline.contains($0.command) }
-        // These commands keep the stricter access. Otherwise a new command could overtake one that waits for them.
+        // These commands keep the `update` access from `beginGroup`, or a new command could overtake their followers.
         for member in left { member.command.start = member.start }
         for (member, reply) in zip(group.members, replies) {
             if member.command.values > 0 { self.pace.note(reply.bytesExpected) }

@@ -228,7 +228,7 @@ package struct RedisRules {
         return changes
     }
 
-    /// `alldbs` has no single meaning for a user whose permissions differ between its databases.
+    /// Throws if the user's permissions differ between its databases, because `alldbs` would then be ambiguous.
     private func checkEqualPermissions(on databases: [ByteBuffer]) throws(ReplyError) {
         let areEqual = databases.allSatisfy { bucket in
             let kept = self.before.permissions(on: bucket).intersection(Self.data).subtracting(self.revoked)
@@ -239,7 +239,7 @@ package struct RedisRules {
             .reply(naming: "'alldbs'")
     }
 
-    /// What `ACL LIST` and `GETUSER` show of a user.
+    /// Returns the user's rules as `ACL LIST` and `ACL GETUSER` show them.
     package static func shown(_ rights: UserRights) -> (keys: String, channels: String, commands: String) {
         let (permissions, rules) = (rights.onDatabases, rights.rules)
         var commands = permissions == Self.data ? ["+@all"] : ["-@all"]

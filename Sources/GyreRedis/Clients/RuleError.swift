@@ -13,10 +13,10 @@ struct RuleError: Error {
         ReplyError("ERR Error in ACL SETUSER modifier \(name): \(self.reason)")
     }
 
-    /// The error for the modifier at a position, counted from 1.
+    /// Returns the error for the modifier at `position`, counted from 1.
     ///
-    /// Applications log errors, so a password must not be repeated. An unknown word without the prefix of a rule could be a
-    /// password whose `>` was forgotten, and is identified by its position.
+    /// Applications log errors, so the error must not quote a password. An unknown word without the prefix of a rule
+    /// could be a password whose `>` was forgotten, and is identified only by its position.
     func reply(about word: ByteBuffer, at position: Int) -> ReplyError {
         let text = String(decoding: word.readableBytesView.prefix(Self.shownBytesMax), as: UTF8.self)
         let passwordMarks = "><#!".utf8

@@ -47,8 +47,8 @@ final class Watch {
     func observe(_ keys: [KeyState]) {
         for key in keys where self.names.contains(key.name) {
             let earlier = self.versions[key.name] ?? key.version
-            // Any difference counts for an existing value, which may have lost a sibling. A tombstone may just have
-            // been collected.
+            // For an existing value, any difference breaks the watch, because the value may have lost a sibling. A
+            // missing key may differ only because its tombstone was collected.
             if key.isChanged(since: earlier) || key.stamp != nil && key.version != earlier { self.isBroken = true }
             self.versions[key.name] = earlier
         }
@@ -94,8 +94,8 @@ final class Watches {
         self.check(doubted, in: service)
     }
 
-    /// Reads the tombstones of strict keys before the round removes them. Their digests cannot be compared, because
-    /// they include a ballot, which a watch does not know.
+    /// Reads the tombstones of strict keys before garbage collection removes them. Their digests cannot be compared,
+    /// because they include a ballot, which a watch does not know.
     private func check(_ doubted: [ObjectName: [Watch]], in service: RedisService) {
         for watch in doubted.values.joined() { watch.doubts += 1 }
         let names = doubted.keys.sorted()

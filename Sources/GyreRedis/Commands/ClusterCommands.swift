@@ -17,7 +17,7 @@ enum ClusterCommands {
 
     private static let disabled = ReplyError("ERR This instance has cluster support disabled")
 
-    /// Every node serves every key, so these commands have nothing to change.
+    /// Builds a command that only replies `OK`. Every node serves every key, so it has nothing to change.
     private static func accepted(_ name: String, _ flags: Command.Flags) -> Command {
         .client(name, arity: 1, flags) { _, client in
             guard client.state.cluster.isOffered else { throw Self.disabled }
@@ -53,7 +53,7 @@ enum ClusterCommands {
         }
     }
 
-    /// Clients expect 40 hexadecimal digits.
+    /// Returns the node's ID, padded to the 40 hexadecimal digits that clients expect.
     private static func id(of node: NodeID) -> String { node.description + String(repeating: "0", count: 24) }
 
     private static func slots(_ map: SlotMap) -> Reply {

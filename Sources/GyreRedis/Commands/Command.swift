@@ -6,7 +6,7 @@ package import NIOCore
 
 /// One row of the command table: the only place that knows a command's name, arity, flags, keys and handler.
 package final class Command: Sendable {
-    /// The properties of a command. `COMMAND` shows those of the first group.
+    /// The properties of a command. `COMMAND` shows those that Redis also has.
     package struct Flags: OptionSet, Sendable {
         package let rawValue: UInt32
         package init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -61,8 +61,8 @@ package final class Command: Sendable {
 
     /// The longest argument, other than the value of a key. Messages and list elements must fit into smaller frames.
     private static let argumentBytesMax = 16 << 20
-    /// The maximum number of keys or channels for a command that cannot run key by key. Each needs far more memory than
-    /// its name.
+    /// The maximum number of keys or channels for a command that cannot run key by key. Each key or channel needs far
+    /// more memory than its name.
     private static let namesMax = 65_536
 
     /// Checks the arguments, and then reads and changes the command's keys. The same handler runs standalone, in

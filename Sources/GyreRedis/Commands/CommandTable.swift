@@ -86,7 +86,8 @@ package enum CommandTable {
         }
     }
 
-    /// Repeated names share one description, which is a hundred times as large as the name.
+    /// Describes the named commands. Repeated names share one description, which is a hundred times as large as the
+    /// name.
     private static func descriptions(of names: [Keyword]) -> Reply {
         var known: [Keyword: Reply] = [:]
         for name in names where known[name] == nil { known[name] = Self.find(name).map(Self.description) }
@@ -126,7 +127,8 @@ package enum CommandTable {
         return .array(keys.map { .array([.bulk($0), flags]) })
     }
 
-    /// Gyre checks the same permissions on all keys of a command, so they have the same flags.
+    /// Returns the flags for all keys of a command. They are the same, because Gyre checks the same permissions on
+    /// each.
     private static func keyFlags(_ permissions: Permissions?) -> Reply {
         let flags: [StaticString] = permissions?.contains(.write) ?? false ? ["RW", "update"] : ["RO", "access"]
         return .set(flags.map(Reply.simple))

@@ -5,7 +5,7 @@ import NIOCore
 enum CommonSubsequence {
     static let commands = [Command("lcs", arity: -3, .readOnly, keys: .firstTwo, run: Self.run)]
 
-    /// The limit on the product of the two lengths, to which time and memory are proportional.
+    /// The limit on the product of the lengths of the two strings. Time and memory are proportional to that product.
     private static let cellsMax = 1 << 24
 
     @Sendable private static func run(_ arguments: Arguments, _ transaction: inout Transaction) throws -> Reply {

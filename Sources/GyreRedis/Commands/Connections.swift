@@ -38,7 +38,7 @@ enum Connections {
             "client", arity: -2, .container,
             refine: { arguments, flags in
                 let subcommand = arguments.keyword(1)
-                // In a transaction these would take effect only after its reads.
+                // Refused after `MULTI`, because they would take effect only after the transaction's reads.
                 if subcommand == "TRACKING" || subcommand == "CACHING" { flags.insert(.noMulti) }
                 if subcommand == "TRACKING" { flags.insert(.needsGrant) }
             },
@@ -140,7 +140,7 @@ enum Server {
             default: throw ReplyError.subcommand(arguments)
             }
         },
-        // Tools ask for the list to find out whether commands such as `JSON.GET` are available.
+        // Tools send `MODULE LIST` to find out whether commands such as `JSON.GET` are available.
         .client("module", arity: -2, .container) { arguments, _ in
             guard arguments.keyword(1) == "LIST", arguments.count == 2 else { throw ReplyError.subcommand(arguments) }
             return .array([])

@@ -4,7 +4,7 @@ import NIOCore
 
 /// `HGETEX` and `HSETEX`: fields of a hash together with their TTLs.
 struct ExpiringFields {
-    /// The reply needs a limit, because a field may be named many times.
+    /// The limit on the reply of `HGETEX`, which may name the same field many times.
     private static let replyBytesMax = 64 << 20
 
     static let commands: [Command] = [

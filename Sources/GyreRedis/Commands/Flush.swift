@@ -15,7 +15,8 @@ final class Flush {
     private static let timeout = TimeSpan.seconds(10)
     /// The pause before a failed page is retried.
     private static let pause = TimeSpan.milliseconds(50)
-    /// A flush that has deleted fewer keys does not yield, so that a small database is flushed without delay.
+    /// A flush does not yield to other nodes (`mustYield`) until it has deleted this many keys, so that a small
+    /// database is flushed without delay.
     private static let keysBeforeYielding: UInt64 = 100
     /// A flush that yields still requests a page this often, so that it cannot starve.
     private static let yieldMax = TimeSpan.seconds(1)
@@ -90,8 +91,8 @@ final class Flush {
         }
     }
 
-    /// A cluster client sends a flush to all nodes at once. They take turns, because they would otherwise all delete
-    /// the same keys at the same time.
+    /// Whether this flush must wait for another node's flush. A cluster client sends a flush to all nodes at once. They
+    /// take turns, because they would otherwise all delete the same keys at the same time.
     private var mustYield: Bool {
         self.service.clusterMode.isOlderNodeFlushing && (self.walk?.deleted ?? 0) >= Self.keysBeforeYielding
             && self.service.host.instant.since(self.lastRequest) < Self.yieldMax

@@ -61,7 +61,7 @@ enum Functions {
 
     // MARK: - Changing
 
-    /// Changes the catalog. `body` receives the catalog's key, and `libraries` with their functions registered.
+    /// Changes the `FunctionCatalog`. `body` receives its key, and `libraries` with their functions registered.
     private static func change(
         _ arguments: Arguments, _ client: Client, adding libraries: [FunctionLibrary] = [],
         _ body: @escaping @Sendable (inout KeyState, [FunctionLibrary]) throws -> Reply
@@ -81,7 +81,7 @@ enum Functions {
             throw ReplyError("ERR Unknown option given: \(arguments.shown(other, 64))")
         }
         let library = try FunctionLibrary(arguments[arguments.count - 1], hash: client.service.host.hash)
-        // A cluster client sends each change to every node, and all nodes share one catalog.
+        // Accept a repeated load, because a cluster client sends it to every node, and all nodes share one catalog.
         let mayRepeat = client.state.cluster.isOn
         Self.change(arguments, client, adding: [library]) { key, libraries in
             if mayRepeat, try FunctionCatalog(&key).library(library.name)?.code == library.code {

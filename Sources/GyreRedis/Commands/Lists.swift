@@ -86,7 +86,7 @@ enum Lists {
     }
 
     /// Calls `body` to add elements if there is room for them, and returns the new length of the list. `body` returns
-    /// false if the rights of this region do not allow its change.
+    /// false if its change would move elements that belong to another region.
     @discardableResult
     private static func add(
         _ values: [ByteBuffer], _ event: String, key: Int = 0, in transaction: inout Transaction,

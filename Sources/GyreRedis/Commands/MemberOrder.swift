@@ -24,7 +24,7 @@ enum MemberOrder {
     /// All members of a set: in numeric order if it is an integer set, and otherwise in the given order.
     static func ofSet(_ members: [ByteBuffer]) -> [ByteBuffer] { Self.integerSet(members) ?? members }
 
-    /// Members of a sorted set by score, and by their bytes where scores are equal.
+    /// Sorts the members of a sorted set by score, and by their bytes if scores are equal.
     static func byScore(_ members: [Members.Member]) -> [Members.Member] {
         let scores = members.map { Double(text: $0.value) ?? 0 }
         let order = members.indices.sorted { first, second in
@@ -34,7 +34,7 @@ enum MemberOrder {
         return order.map { members[$0] }
     }
 
-    /// All members of a collection, when a command has asked for at least that many random ones.
+    /// Orders the members for a command that has asked for at least as many random members as the collection has.
     static func ofWholeDraw(_ members: [Members.Member], _ kind: Collection.Kind) -> [Members.Member] {
         switch kind {
         case .set: Self.ofSet(members.map(\.key)).map { (key: $0, value: ByteBuffer()) }

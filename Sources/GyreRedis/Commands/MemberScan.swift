@@ -36,7 +36,7 @@ struct MemberScan {
             let scan = try MemberScan(arguments, kind)
             let (members, next) = try scan.page(of: &transaction.key, kind)
             var found: [Reply] = []
-            // An ordinary pattern takes one or two steps per byte, so the budget grows with the page.
+            // An ordinary pattern takes one or two matching steps per byte, so the step limit grows with the page.
             var steps = members.reduce(GlobPattern.stepsMax) { $0 + 2 * ($1.key.readableBytes + 16) }
             for (key, value) in members {
                 if let pattern = scan.pattern {

@@ -17,7 +17,7 @@ enum PubSub {
         .client("pubsub", arity: -2, .container) { arguments, client in
             let (all, rights) = (client.service.subscriptions, client.user.rights())
             func hears(_ channel: ByteBuffer) -> Bool { rights?.hears(ByteBuffer(), on: channel) ?? true }
-            // Cluster clients add up the replies of all nodes.
+            // In cluster mode, count only local subscribers, because clients add up the replies of all nodes.
             let isLocal = client.state.cluster.isOn
             func subscribers(of channel: ByteBuffer) -> Int {
                 isLocal ? all.localCount(of: Subscription(name: channel, isPattern: false)) : all.count(of: channel)
@@ -59,7 +59,7 @@ extension Subscription {
     }
 }
 
-/// What one client has subscribed to.
+/// The subscriptions of one client, and the messages that wait to be sent to it.
 final class Subscriber {
     /// The maximum number of subscriptions of one connection.
     fileprivate static let countMax = 65_536
@@ -68,7 +68,7 @@ final class Subscriber {
     /// The number of subscriptions to shard channels, which replies count separately.
     fileprivate var shards = 0
     fileprivate var isMonitor = false
-    /// The number of trackers that may send invalidations to this client.
+    /// The number of `Tracker`s that may send invalidations to this client.
     fileprivate var invalidationSources = 0
     fileprivate var reservation: Reservation
     /// Some replies must not be preceded or interrupted by a message. These count how many such replies have begun, and

@@ -29,7 +29,7 @@ enum Scripting {
         switch (arguments.keyword(1), arguments.count) {
         case ("LOAD", 3):
             guard client.service.requests.admits(arguments.bytes) else { return .overloaded }
-            // As a write of all keys, the load is ordered after an earlier `SCRIPT FLUSH` and before a later `EVALSHA`.
+            // The load counts as a write of all keys, which orders it between a `SCRIPT FLUSH` and a later `EVALSHA`.
             client.enter(KeyAccess(.write, []), .other, bytes: arguments.bytes) { [user = client.user] done in
                 scripts.load(arguments[2], for: user.name, done)
             }

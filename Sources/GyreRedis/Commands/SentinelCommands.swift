@@ -11,7 +11,7 @@ enum SentinelCommands {
         },
     ]
 
-    /// These names are too long for a `Keyword`.
+    /// The subcommands that ask for the primary's address. Their names are too long for a `Keyword`.
     private static let addressRequests = ["get-master-addr-by-name", "get-primary-addr-by-name"]
 
     @Sendable private static func sentinel(_ arguments: Arguments, _ client: Client) throws -> Reply? {
@@ -37,8 +37,8 @@ enum SentinelCommands {
         case ("CKQUORUM", 3): return name == nil ? unknown : Self.checkQuorum(sentinel, hasMaster: chosen != nil)
         case ("SENTINELS", 3):
             return name == nil ? unknown : .array(others.map { Self.instance("\($0.node)", $0, flags: "sentinel") })
-        // Libraries refuse a replica whose `ROLE` reply is that of a primary. Without replicas, most read from the
-        // primary.
+        // Report no replicas, because libraries refuse a replica whose `ROLE` reply says that it is a primary. Most
+        // libraries then read from the primary.
         case ("REPLICAS", 3), ("SLAVES", 3): return name == nil ? unknown : .array([])
         case (_, 3) where Self.addressRequests.contains(arguments.shown(1, 32).lowercased()):
             guard name != nil else { return .nullArray }

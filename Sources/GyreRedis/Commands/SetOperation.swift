@@ -18,7 +18,8 @@ package protocol SetOperand {
 package enum ScoreAggregate: CaseIterable, Sendable {
     case sum, min, max
 
-    /// `score` may be NaN. As in Redis, that turns a sum into 0, and leaves a minimum or a maximum unchanged.
+    /// Adds `score` to the aggregate `total`. As in Redis, a NaN turns a sum into 0, and leaves a minimum or a maximum
+    /// unchanged.
     fileprivate func combine(_ total: Double, _ score: Double) -> Double {
         switch self {
         case .sum: (total + score).zeroIfNaN
@@ -48,8 +49,8 @@ package enum SetOperation: String, CaseIterable, Sendable {
         Self.intersect(inputs, .sum, limit: limit).count
     }
 
-    /// Redis aggregates the scores in this order. Floating-point addition is not associative, so any other order
-    /// could change the last bits of a sum.
+    /// Sorts the inputs by size, which is the order in which Redis aggregates scores. Floating-point addition is not
+    /// associative, so any other order could change the last bits of a sum.
     private static func smallestFirst<Input: SetOperand>(_ inputs: [Input]) -> [Input] {
         let places = inputs.indices.sorted { (inputs[$0].count, $0) < (inputs[$1].count, $1) }
         return places.map { inputs[$0] }
@@ -87,7 +88,7 @@ package enum SetOperation: String, CaseIterable, Sendable {
         return totals.map { Scored(member: $0.key, score: $0.value) }
     }
 
-    /// Each subtracted input costs as much as the smaller of itself and the first input.
+    /// Subtracts the other inputs from the first. Each costs time in proportion to the smaller of itself and the first.
     private static func subtract<Input: SetOperand>(_ inputs: [Input]) -> [Scored] {
         guard let first = inputs.first else { return [] }
         var excluded: Set<ByteBuffer> = []

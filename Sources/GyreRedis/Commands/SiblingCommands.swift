@@ -36,7 +36,7 @@ enum SiblingCommands {
         if let word = arguments.keyword(4), Self.expiryOptionsOfSet.contains(word) {
             throw ReplyError("ERR GYRE.PUT does not take the expiry options of SET; use TTL, as in 'TTL 30s'")
         }
-        // Every context is longer than the name of any option.
+        // A context cannot be mistaken for an option, because it is longer than the name of any option.
         let hasContext = arguments.keyword(4).map { !SiblingOptions.ofPut.contains($0) } ?? false
         let seen: Seen = try hasContext ? Self.seen(arguments[4], of: name) : .blind
         let options = try SiblingOptions(arguments, from: hasContext ? 5 : 4, allowed: SiblingOptions.ofPut)
@@ -78,7 +78,8 @@ enum SiblingCommands {
         }
     }
 
-    /// Sends the request, unless its quorum would give up the guarantee that other clients of a strict bucket rely on.
+    /// Returns a job that sends the request. It refuses an R or W below a majority in a strict bucket, which would
+    /// break the guarantee that other clients rely on.
     private static func job(
         _ request: ClientRequest, in bucket: ByteBuffer, _ options: SiblingOptions, _ service: RedisService,
         reply: @escaping (ClientResponse) -> Reply

@@ -224,7 +224,7 @@ struct GroupReader {
         limit:
             "TOOLARGE the stream is too large to record more pending entries; acknowledge some with XACK, "
             + "or trim the stream")
-    /// Names are limited because each pending entry stores both the group's and the consumer's name.
+    /// The longest name of a group or consumer. It is limited because each pending entry stores both names.
     private static let nameBytesMax = 1_024
     /// A read that finds nothing updates the consumer's `seenAt` at most once in this many milliseconds, so that
     /// polling causes few fsyncs.

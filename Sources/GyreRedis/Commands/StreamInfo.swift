@@ -2,7 +2,7 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// What clients can ask about a stream and its groups: `XPENDING` and `XINFO`.
+/// `XPENDING` and `XINFO`, which describe a stream and its groups.
 enum StreamInfo {
     static let commands: [Command] = [
         Command("xpending", arity: -3, .readOnly, run: Self.pending),

@@ -171,7 +171,7 @@ extension Client {
             throw ReplyError(
                 "EXECABORT a transaction that uses WATCH can access at most \(TransactionLimits.keysMax) keys")
         }
-        // Scripts take locks in any case, and in one batch they write each key only once.
+        // Use one batch for scripts, because they take locks in any case, and then write each key only once.
         if batch.names.count == 1 || batch.hasScript && batch.names.count <= Executor.leasesMax { return batch }
         guard !batch.names.isEmpty else { return nil }
         // A command with too many keys is split when it runs individually.

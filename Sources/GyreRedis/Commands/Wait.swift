@@ -23,8 +23,8 @@ enum Wait {
         },
     ]
 
-    /// Waits for the client's earlier writes, and then replies based on the number of copies that each is known to
-    /// have.
+    /// Waits for the client's earlier writes, and then calls `reply` with the number of copies that each write is known
+    /// to have.
     private static func countCopies(_ arguments: Arguments, _ client: Client, reply: @escaping (Int) -> Reply) throws
         -> Reply?
     {
@@ -42,7 +42,7 @@ enum Wait {
     }
 }
 
-/// What `WAIT` needs to know about the writes of one connection.
+/// The buckets and quorums of one connection's writes, from which `WAIT` derives its reply.
 struct WrittenBuckets {
     /// Once this many buckets have been written, every bucket counts as written.
     private static let countMax = 32

@@ -32,11 +32,11 @@ struct ClusterSession {
     }
 }
 
-/// The node's view of the slot map for Redis Cluster clients, which `Sentinel` derives from the offers.
+/// The node's view of the slot map for Redis Cluster clients, which `Sentinel` derives from each node's `Offer`.
 ///
 /// Cluster clients send `SCAN`, `KEYS` and `DBSIZE` to every node that they know. One node answers for the whole
-/// database, and the others report no keys. If the pattern has a hash tag, that is the node of the tag's slot.
-/// Otherwise it is the *listing node*, which has slot 0. It has held slots longest, so a client with an outdated map
+/// database, and the others report no keys. If the pattern has a hash tag, the node with the tag's slot answers.
+/// Otherwise the *listing node* does, which has slot 0. It has held slots longest, so a client with an outdated map
 /// knows it too (docs/internals/messaging.md#cluster-mode).
 final class ClusterMode {
     /// Client libraries react to this error code by requesting the slot map again.
@@ -57,9 +57,9 @@ final class ClusterMode {
     /// Counts the changes of `map`.
     private var mapVersion: UInt64 = 0
     private var mapsGiven: UInt64 = 0
-    /// For each block, the version in which this node last lost it, or 0.
+    /// For each block of slots, the `mapVersion` in which this node last lost it, or 0.
     private var lostInVersion = [UInt64](repeating: 0, count: SlotMap.blockCount)
-    /// The version in which this node last gained a block.
+    /// The `mapVersion` in which this node last gained a block of slots.
     private var gainedInVersion: UInt64 = 0
     /// Whether a peer names a listing node that is not among `holders`.
     private var missesListingNode = false
@@ -77,11 +77,12 @@ final class ClusterMode {
 
     private var localHolder: SlotHolder? { self.holders.first { $0.node == self.service.host.nodeID } }
 
-    /// Changes when this node gains slots, which makes valkey-glide repeat its scan of the node. 0 without slots.
+    /// This node's epoch, or 0 without slots. It changes when the node gains slots, which makes valkey-glide repeat its
+    /// scan of the node.
     var localEpoch: UInt64 { self.localHolder.map { $0.since &+ self.gainedInVersion } ?? 0 }
 
-    /// Why clients must not use this node's map, if they must not. A node that has just started may not have heard from
-    /// all others yet.
+    /// The error to send instead of the map, or nil if clients may use the map. A node that has just started may not
+    /// have heard from all others yet.
     var refusal: ReplyError? {
         guard self.localHolder != nil else { return self.service.lacksQuorum ? Self.noQuorum : Self.noSlots }
         return self.missesListingNode ? Self.incompleteMap : nil
@@ -133,7 +134,8 @@ final class ClusterMode {
         guard client.state.cluster.isOn else { return true }
         let block = (pattern.flatMap(Self.slot(ofPattern:)) ?? 0) / SlotMap.slotsPerBlock
         let isLocal = self.map.node(ofBlock: block) == self.service.host.nodeID
-        // A node that only lacks the listing node is still in other nodes' maps, so it must keep giving empty replies.
+        // A node whose map only lacks the listing node is still in other nodes' maps, so it must keep giving empty
+        // replies.
         if isLocal || self.localHolder == nil, let refusal = self.refusal { throw refusal }
         if isLocal { return true }
         self.noteReload(of: client)
@@ -142,7 +144,8 @@ final class ClusterMode {
         throw Self.slotLost
     }
 
-    /// Clients may load the map on another connection, so any request for it between a refusal and its retry counts.
+    /// Assumes that the client has reloaded the map if any map was requested between its refused listing and the retry.
+    /// Clients may load the map on another connection.
     private func noteReload(of client: Client) {
         guard let refused = client.state.cluster.refusedListing, refused.mapsGiven < self.mapsGiven,
             self.service.host.instant <= refused.deadline
@@ -151,7 +154,8 @@ final class ClusterMode {
         client.state.cluster.refusedListing = nil
     }
 
-    /// The first refusal leaves the connection open, because valkey-glide retries a scan on a closed one forever.
+    /// Records a refused listing, and closes the connection if refusals continue past the deadline. The first refusal
+    /// leaves it open, because valkey-glide retries a scan on a closed connection forever.
     private func noteRefusedListing(of client: Client) {
         let host = self.service.host
         guard let refused = client.state.cluster.refusedListing else {
@@ -197,7 +201,7 @@ final class ClusterMode {
     /// has returned.
     private func notify() {
         self.isNotificationDue = false
-        // Clients ignore a number that they have seen, so all nodes use the same number for the same map.
+        // Clients ignore a notification whose number they have seen, so all nodes derive the number from the map.
         let digest = self.holders.reduce(UInt64(0)) { StableHash.xxh3($1.node.rawValue, $1.since, seed: $0) }
         // The list of migrated slots is empty: no data has moved, so a client has no reason to reconnect.
         let message = Reply.push([.text("SMIGRATED"), .count(digest >> 11), .array([])])

@@ -10,7 +10,7 @@ package struct RedisAddress: Equatable, Sendable {
     package init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
 }
 
-/// What a node tells the others about its service to Redis clients.
+/// A node's announcement of whether and where it serves Redis clients.
 struct Offer: Equatable {
     // Whether the node accepts clients. The raw values are sent on the wire, so never change them.
     enum Standing: UInt8 {
@@ -47,7 +47,7 @@ struct Offer: Equatable {
     /// Whether the node repeats its offer with every heartbeat. If not, its silence does not indicate a failure.
     var beats = true
     var clusterRole = ClusterRole.standalone
-    /// The listing node, as a node in cluster mode sees it.
+    /// In cluster mode, the node that the sender believes to answer `SCAN`, `KEYS` and `DBSIZE` (see `ClusterMode`).
     var listingNode: NodeID?
     /// Whether a node in cluster mode is running `FLUSHALL` or `FLUSHDB`.
     var isFlushing = false
@@ -64,14 +64,15 @@ struct Offer: Equatable {
         static let isFlushing = Flags(rawValue: 32)
     }
 
-    /// The offer for a peer that does not know cluster mode. Its Sentinel must not name a node that lists no keys.
+    /// The offer for a peer that does not know cluster mode. Only the listing node appears open in it, because the peer
+    /// must not send Sentinel clients to a node whose listings are empty.
     var withoutClusterMode: Offer {
         Offer(
             node: self.node, standing: self.listingNode == self.node ? self.standing : .closed, address: self.address,
             syncs: self.syncs, isAsked: self.isAsked, beats: self.beats)
     }
 
-    /// With `wantsReply`, the receiver answers with its own offer.
+    /// Encodes the offer. With `wantsReply`, the receiver answers with its own offer.
     func encoded(wantsReply: Bool) -> ByteBuffer {
         var flags: Flags = []
         if self.syncs { flags.insert(.syncs) }
@@ -140,7 +141,7 @@ extension [Offer] {
         let listingNode = self.slotHolders.first?.node
         func rank(_ offer: Offer) -> (Int, Int, UInt8, UInt64) {
             let isInReach = isLoopback(host) || !isLoopback(offer.address.host)
-            // A Sentinel client sends `SCAN` to one node only.
+            // Prefer a node that lists keys, because a Sentinel client sends `SCAN` to one node only.
             let listsKeys = offer.clusterRole == .standalone || offer.node == listingNode
             let hash = StableHash.xxh3(host, seed: offer.node.rawValue)
             return (isInReach ? 1 : 0, listsKeys ? 1 : 0, offer.standing.rawValue, hash)

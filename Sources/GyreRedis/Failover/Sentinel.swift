@@ -7,7 +7,7 @@ package struct SentinelSettings: Sendable {
     let cluster: String
     let address: RedisAddress?
     let syncs: Bool
-    /// `--resp-cluster on`.
+    /// Whether the node runs with `--resp-cluster on`.
     let isClusterNode: Bool
 
     /// `address` is nil for a node without a Redis port; `syncs` stands for `--durability always`.
@@ -29,11 +29,11 @@ final class Sentinel {
     /// The longest time for which clients are still sent to a silent node.
     static var downAfter: TimeSpan { Self.beat * Int64(Self.beatsUntilDown) }
     private static let beat = TimeSpan.milliseconds(500)
-    /// An isolated node must doubt itself before it declares the others down, or it would redirect their clients to
-    /// itself.
+    /// After these numbers of silent beats, a peer no longer counts toward the quorum, and then counts as down. An
+    /// isolated node thus loses its quorum first, and does not redirect the clients of other nodes to itself.
     private static let (beatsUntilDoubt, beatsUntilDown) = (4, 6)
-    /// How long a node must serve before it takes clients from other nodes. A node that fails at every start thus gets
-    /// none.
+    /// How many beats a node must serve before it takes clients from other nodes. A node that fails at every start thus
+    /// gets no clients.
     private static let beatsUntilOpen = 6
 
     private unowned let service: RedisService
@@ -47,7 +47,8 @@ final class Sentinel {
     private var announced: [Offer] = []
     private var localOffer: Offer?
     private var peers: [NodeID: (offer: Offer, silentBeats: Int)] = [:]
-    /// The members that may have acknowledged a write for this node, and have not reported that they fsync first.
+    /// The members that may have acknowledged a write for this node, and are not known to fsync before they
+    /// acknowledge.
     private var unsynced: Set<NodeID> = []
     private var servedBeats = 0
     /// Whether the node was paused for so long that its peers may have reassigned its slots.
@@ -109,7 +110,7 @@ final class Sentinel {
         guard self.settings != nil else { return }
         if self.peers[node] == nil { self.unsynced.insert(node) }
         self.review()
-        // An offer that arrived while the link was closed was dropped, and the peer may not repeat it.
+        // Ask for the peer's offer. One that arrived while the link was closed was dropped, and may not be repeated.
         self.send(to: node, wantsReply: self.service.isLargeCluster)
     }
 
@@ -150,7 +151,7 @@ final class Sentinel {
             clusterRole: settings.isClusterNode ? self.clusterRole(serves: serves, isOpen: isOpen) : .standalone)
         let all = self.peers.values.filter { $0.silentBeats < Self.beatsUntilDown }.map(\.offer) + [localOffer]
         self.offers = all.filter { isInTouch && $0.standing != .closed }.sorted { $0.node.rawValue < $1.node.rawValue }
-        // A degraded node still serves some requests, whereas a client without any address can send none.
+        // If no other node is available, offer this degraded one, which still serves some requests.
         if canServe, self.offers.isEmpty { self.offers = [localOffer] }
         if settings.isClusterNode {
             self.service.lacksQuorum = !isInTouch
@@ -177,7 +178,7 @@ final class Sentinel {
         let isNeeded =
             offers.count >= host.peerCount && !offers.contains { $0.standing == .open && $0.clusterRole.since != 0 }
         guard isOpen || isNeeded else { return .withoutSlots }
-        // Even with a slow clock, the node must not displace the listing node.
+        // Choose a later time than any peer's, so that a slow clock cannot make this node the listing node.
         let latest = offers.map(\.clusterRole.since).max() ?? 0
         return .holdsSlots(since: max(host.clusterTime.milliseconds, min(latest, .max - 1) + 1))
     }

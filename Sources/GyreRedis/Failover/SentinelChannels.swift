@@ -2,8 +2,9 @@ import NIOCore
 
 /// The channels on which Redis Sentinel and Valkey Sentinel announce events.
 ///
-/// Client libraries act on these messages: they connect to the address in one, with their password, or drop a connection. In Gyre, Sentinel and
-/// data share a port, so no client may publish on them. Other names that begin with `+` or `-`, such as telephone numbers, are ordinary channels.
+/// Client libraries act on these messages: they send their password to the announced address, or drop a connection. In
+/// Gyre, Sentinel and data share a port, so no client may publish on these channels. Other names that begin with `+` or
+/// `-`, such as telephone numbers, are ordinary channels.
 enum SentinelChannels {
     /// The only Sentinel channel on which Gyre publishes.
     static let switchMaster = ByteBuffer(string: "+switch-master")

@@ -9,7 +9,7 @@ struct SlotHolder: Equatable {
 }
 
 extension [Offer] {
-    /// The nodes that hold slots, ordered by `since`. The first one is the listing node.
+    /// The nodes that hold slots, ordered by `since`. The first one is the listing node (see `ClusterMode`).
     var slotHolders: [SlotHolder] {
         let holders = self.compactMap { offer -> SlotHolder? in
             guard case .holdsSlots(let since) = offer.clusterRole else { return nil }
@@ -30,7 +30,7 @@ struct SlotMap {
         let holder: SlotHolder
     }
 
-    /// More blocks would balance the nodes better, but make `CLUSTER SLOTS` longer.
+    /// Slots are assigned in this many blocks. More would balance the nodes better, but make `CLUSTER SLOTS` longer.
     static let blockCount = 512
     static let slotsPerBlock = ClusterShard.slotCount / SlotMap.blockCount
 

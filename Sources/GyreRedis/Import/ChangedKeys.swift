@@ -14,7 +14,7 @@ package struct ChangedKeys {
         package var offset: Int64
     }
 
-    /// Above this size, rescanning all keys is no worse than remembering the changed ones.
+    /// The limit on the memory for changed keys. Above it, rescanning all keys is no worse than remembering them.
     private static let keptBytesMax = 128 << 20
 
     private var parser: CommandParser

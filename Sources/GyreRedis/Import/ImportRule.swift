@@ -77,7 +77,7 @@ package struct ImportRule: Sendable {
             if let a, let b { return a.matches(b, within: self.hasVagueExpiries ? Self.clockMargin : 0) }
             return (a ?? b)?.end ?? 0 <= now + Self.clockMargin
         }
-        // A key that is about to expire is copied all the same; then either side may lose it first.
+        // Copy a new key even if it is about to expire. Once it is copied, either side may see it expire first.
         if isSame(source, cluster), copied != nil || (source == nil) == (cluster == nil) { return .equal }
         guard let copied else {
             if isOwn || cluster == nil || (source == nil ? self.prunes : self.overwrites) { return .outdated }

@@ -22,7 +22,7 @@ package struct SourceStatus: Sendable {
         }
     }
 
-    /// A change after which the server may lack keys that it had, so that following it would delete their copies.
+    /// A change after which the server may lack keys that it had. An import that continued would delete their copies.
     package enum Discontinuity: Sendable, CustomStringConvertible {
         case restarted
         case promoted
@@ -84,7 +84,7 @@ package struct SourceStatus: Sendable {
         return Set([0] + used.map { Int($0) }).sorted()
     }
 
-    /// Nil if the server's keys can be read now.
+    /// The reason why the server's keys cannot be read now, or nil if they can.
     package var obstacle: Obstacle? {
         if self.fields["loading"] == "1" || self.fields["async_loading"] == "1" { return .loading }
         if self.isReplica, self.fields["master_link_status"] != "up" { return .primaryLost }
@@ -94,7 +94,8 @@ package struct SourceStatus: Sendable {
         return shard.isMigrating ? .slotsMigrating : nil
     }
 
-    /// Returns nil if the server's data descends from its data at `earlier`, or if an obstacle prevents the check.
+    /// Returns the change that has made the server's data unrelated to its data at `earlier`. Returns nil if there is
+    /// none, or if an `Obstacle` prevents the check.
     package func discontinuity(since earlier: SourceStatus) -> Discontinuity? {
         precondition(earlier.obstacle == nil)
         guard self.runID == earlier.runID else { return .restarted }

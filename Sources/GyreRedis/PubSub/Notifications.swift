@@ -8,7 +8,7 @@ import NIOCore
 struct NotificationSetting: Comparable {
     private static let all = String(KeyEvent.Class.allCases.map(\.rawValue))
 
-    /// The letters of the classes, and `K` and `E`.
+    /// The letters of the enabled event classes, plus `K` for keyspace channels and `E` for keyevent channels.
     private let letters: Set<Character>
     /// When the setting was made, in milliseconds of cluster time, or 0 if it has never been set.
     let setAt: UInt64

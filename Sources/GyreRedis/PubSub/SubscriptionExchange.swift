@@ -76,7 +76,7 @@ final class SubscriptionExchange {
 
     private unowned let service: RedisService
     private var peers: [NodeID: Peer] = [:]
-    /// The linked peers that get every message.
+    /// The linked peers whose subscriptions are not fully known, and which therefore get every message.
     private var incomplete: Set<NodeID> = []
     /// The subscriptions whose counts have changed since the last update.
     private var unsent: [Subscription] = []

@@ -42,7 +42,7 @@ final class Subscriptions {
         var elsewhere = 0
         /// The other nodes that have subscribers.
         var nodes: [NodeID] = []
-        /// The serial number of the update that announces the first subscriber of this node.
+        /// The serial number of the `SubscriptionExchange` update that announces the first subscriber of this node.
         var serial: UInt64 = 0
         let pattern: GlobPattern?
 
@@ -58,9 +58,9 @@ final class Subscriptions {
     private var patterns: [ByteBuffer: Entry] = [:]
     /// How many different patterns each peer has. Peers without patterns are absent.
     private var patternCounts: [NodeID: Int] = [:]
-    /// The digest of this node's counts.
+    /// The digest of this node's subscriber counts.
     private(set) var digest: UInt64 = 0
-    /// The steps that deliveries have taken while the current event is handled.
+    /// The matching steps that deliveries have used during the current event of the event loop.
     private var spent = (at: Instant.start, steps: 0)
     /// The messages that exceeded the step budget of their event, and all messages after them.
     private var backlog = CircularBuffer<(message: ByteBuffer, channel: ByteBuffer)>()

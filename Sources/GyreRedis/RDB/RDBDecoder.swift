@@ -8,13 +8,13 @@ struct RDBDecoder {
     var input: RDBInput
     let version: Int
     private var members = Collection(.set)
-    /// The remainder of `expandedBytesMax`. It becomes negative as soon as the value is known to be too large.
+    /// The unused part of `expandedBytesMax`. It becomes negative as soon as the value is known to be too large.
     var room = 0
-    /// Only an import raises this limit. A node accepts no long list in a payload, which could expand far beyond its
-    /// memory.
+    /// The size limit of a list. Only an import raises it. A node accepts no long list in a `RESTORE` payload, because
+    /// it could expand far beyond the node's memory.
     var listBytesMax = Collection.bytesMax
-    /// The limit that applies to clients. It is raised for an export of a cluster, where merges can have grown a
-    /// collection beyond it.
+    /// The size limit of other collections, by default the one for clients. It is raised to read an export of a
+    /// cluster, in which merges can have grown a collection beyond that limit.
     var collectionBytesMax = Collection.bytesMax
     private var bytesMax = Collection.bytesMax
 
@@ -149,7 +149,7 @@ struct RDBDecoder {
     private mutating func add(_ name: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until expiry: UInt64 = 0) throws {
         guard self.room >= 0 else { return }
         if self.members.kind == .list {
-            // Use a fixed mark, so that two stored copies of the list merge into one.
+            // Use a fixed value instead of `ListMarks`, so that two stored copies of the list merge into one.
             self.members.push([name], isFront: false) { 0 }
             if name.readableBytes > Segment.elementBytesMax { self.bytesMax = Collection.bytesMax }
         } else if !self.members.put(name, value, until: expiry == 0 ? nil : min(expiry, UInt64(Int64.max))) {

@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 package import NIOCore
 
-/// A key of a Redis server, which may be beyond Gyre's limits.
+/// The name of a key on a Redis server. Its length or database number may exceed Gyre's limits.
 package struct SourceKey: Hashable, Sendable {
     package let database: Int
     package let key: ByteBuffer

@@ -18,13 +18,13 @@ package struct RDBOrigin: Sendable {
     /// Reads the properties at the start of a file, from its first few KiB.
     package init(head: ByteBuffer) {
         var rest = head
-        // Ignore errors. The head is truncated by definition, and the properties before the cut are valid.
+        // Ignore errors, because `head` is only the start of the file. The properties before the error are valid.
         var reader = try? RDBFileReader { rest.readSlice(length: rest.readableBytes) ?? ByteBuffer() }
         _ = try? reader?.next()
         self = reader?.origin ?? RDBOrigin()
     }
 
-    /// Redis and Valkey always write properties, such as their version. `gyre export` writes none.
+    /// Whether `gyre export` wrote the file. It writes no properties, whereas Redis and Valkey always write some.
     package var isGyreExport: Bool { !self.hasProperties }
 
     /// Whether the file proves that it has whole databases, and not one shard's part of them.

@@ -43,7 +43,7 @@ extension RDBDecoder {
         EntryID(milliseconds: try self.input.number(), sequence: try self.input.number())
     }
 
-    /// Charges one member that repeats `bytes` of names, and returns whether there is still room.
+    /// Subtracts one member with `bytes` of names from `room`, and returns whether there is still room.
     private mutating func keeps(_ bytes: Int) -> Bool {
         self.room = max(-1, self.room - 16 - bytes)
         return self.room >= 0
@@ -136,7 +136,7 @@ extension RDBDecoder {
 }
 
 extension RDBEncoder {
-    /// The default of Redis.
+    /// The default of `stream-node-max-entries` in Redis.
     private static let entriesPerListpack = 100
 
     mutating func stream(_ members: Collection, _ key: ByteBuffer?) {

@@ -3,7 +3,7 @@ import NIOCore
 /// A library of `FUNCTION LOAD`, with the functions that its text has registered.
 struct FunctionLibrary: Sendable {
     struct Function: Sendable {
-        /// The name of each bit of `flags`, as in functions.c.
+        /// The name of each bit of `flags`, as in Redis's functions.c.
         static let flagNames: [StaticString] = [
             "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys",
         ]

@@ -27,8 +27,8 @@ package final class ScriptSequence: @unchecked Sendable {
     /// No script starts once replies, messages, monitor lines and the growth of keys use this much memory. Only the
     /// event loop can reserve memory for them after their script has ended.
     private static let bytesMax = 256 << 10
-    /// The maximum number of keys that the scripts may assume to be absent. The execution counts them only when the
-    /// sequence has ended.
+    /// The maximum number of keys that the scripts may assume to be absent. They count against the transaction's limits
+    /// only when the sequence has ended.
     private static let absentKeysMax = 1_024
 
     /// The user that runs the scripts.
@@ -40,8 +40,8 @@ package final class ScriptSequence: @unchecked Sendable {
     /// The scripts that have not started, and their texts.
     private var scripts: ArraySlice<Script>
     private var sources: ArraySlice<ScriptStore.Found>
-    /// A placeholder while a session has the transaction. It is swapped, because a copy would make each script copy
-    /// what the scripts before it have changed.
+    /// The transaction, or a placeholder while a `ScriptSession` has it. It is swapped, because a second reference
+    /// would make each script copy the keys that earlier scripts have changed.
     private var transaction = Transaction(at: WallTime(milliseconds: 0))
     /// The scripts that have ended. One that was refused before it started has no session.
     private var ended: [(session: ScriptSession?, outcome: Outcome)] = []

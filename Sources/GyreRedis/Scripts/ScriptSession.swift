@@ -46,8 +46,8 @@ package final class ScriptSession: @unchecked Sendable {
     /// How much the transaction had grown in memory before the script started.
     private let grownBefore: Int
     private(set) var reservedBytes = Reservation.freeBytes
-    /// Set after a store failure or an error from a limit that Redis does not have. Scripts do not expect these errors,
-    /// so the script is stopped.
+    /// The error that stops the script: a failure of the store, or a limit that Redis does not have. Scripts do not
+    /// expect such errors, so they cannot catch them.
     private var stop: String?
     /// The calls that must be logged in addition to `EVAL`: a refused call, and the first call of each command in
     /// another database.
@@ -78,8 +78,8 @@ package final class ScriptSession: @unchecked Sendable {
     /// The size of the lines that are buffered for monitors.
     var monitoredBytes: Int { self.monitored?.bytes ?? 0 }
 
-    /// Whether `conclude` will return this result unchanged, whatever the rights and the transaction are by then. Only
-    /// in that case may another script run first.
+    /// Whether `conclude` will return this result unchanged, even if the user's rights or the transaction change first.
+    /// Only then may the next script run before `conclude` is called.
     func isFinal(_ result: Result<Reply, ReplyError>) -> Bool {
         guard self.noted.isEmpty, case .success = self.judge(result, hasWrites: true) else { return false }
         return true
@@ -160,7 +160,7 @@ package final class ScriptSession: @unchecked Sendable {
     /// Adds missing keys to the transaction as absent, if the node has a record of none of them. This avoids waiting
     /// for the event loop. See `Execution.mayAssumeAbsentKeys`.
     package func assumeAbsent(_ names: [ObjectName], in world: some ScriptWorld) -> Bool {
-        // The segments of long lists are not locked or validated.
+        // Never assume that a list segment is absent, because segments are not locked or validated.
         guard self.absentKeys.count + names.count <= self.absentKeysMax,
             names.allSatisfy({ $0.bucket != SegmentID.bucket && world.lacksRecord(of: $0) })
         else { return false }

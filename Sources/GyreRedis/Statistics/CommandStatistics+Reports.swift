@@ -42,7 +42,7 @@ extension CommandStatistics {
         return .map(histograms)
     }
 
-    /// The counts are cumulative, and buckets that add nothing are left out.
+    /// Formats one histogram. The counts are cumulative, and empty buckets are left out.
     private static func histogram(_ latencies: LatencyHistogram) -> Reply {
         var buckets: [(Reply, Reply)] = []
         var total: UInt64 = 0

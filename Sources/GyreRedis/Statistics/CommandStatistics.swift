@@ -17,13 +17,13 @@ package final class CommandStatistics {
 
     /// The maximum number of error codes that are counted separately.
     private static let errorCodesMax = 256
-    /// Scripts can return any code, so their codes have a lower limit, which leaves room for the node's own codes.
+    /// The lower limit for the codes of scripts, which can return any code. It leaves room for the node's own codes.
     private static let scriptErrorCodesMax = 128
     private static let errorCodeBytesMax = 32
 
     private(set) var rows = [Figures](repeating: Figures(), count: CommandRow.names.count)
     private var errorsByCode: [String: UInt64] = [:]
-    /// Kept apart from the other codes, because an overloaded node must refuse commands cheaply.
+    /// The number of `-OVERLOADED` replies. It is not in `errorsByCode`, because refusing commands must be cheap.
     private var overloadedCount: UInt64 = 0
     /// All error replies, including those whose codes exceed the limit.
     package private(set) var errorCount: UInt64 = 0

@@ -69,7 +69,8 @@ final class Broadcasts {
         self.prefixCounts[prefix.readableBytes] = count > 0 ? count : nil
     }
 
-    /// Prefixes have been either added or removed, so an equal number of lengths means that none has changed.
+    /// Recomputes `lengths` after prefixes were only added or only removed. Comparing the counts then detects any
+    /// change.
     private func updateLengths() {
         if self.lengths.count != self.prefixCounts.count { self.lengths = self.prefixCounts.keys.sorted() }
     }

@@ -21,7 +21,7 @@ final class ChangeReporter {
 
     /// A subscription ends if it is not renewed for this long.
     private static let lease = TimeSpan.seconds(10)
-    /// Events are collected until the end of the turn, or until they have this size.
+    /// Events are sent at the end of the event loop's turn, or as soon as they have this size.
     private static let reportBytesMax = 32 << 10
     /// The maximum number of keys with a scheduled expiry. Any further key is reported as expired at once.
     private static let expiriesMax = 65_536
@@ -131,7 +131,7 @@ final class ChangeReporter {
         self.service.send(message.encoded, on: .tracking, to: stream.node)
     }
 
-    // MARK: - Expiries that the node's index lacks
+    // MARK: - Expiries that are not in the node's expiry index
 
     /// Schedules the next field expiry of a hash. Nothing is written when a field expires, so each node reports field
     /// expiries for the hashes that it has read or written.
@@ -157,7 +157,7 @@ final class ChangeReporter {
         let name = name.copied
         if !self.expiries.contains(name) {
             guard self.expiries.count < Self.expiriesMax, self.scanBytes.grow(by: Self.scanBytes(of: name)) else {
-                // The report must follow the registration of the read that is ending now.
+                // Defer the report, so that the read that is ending now is registered first and gets invalidated.
                 self.service.host.schedule(after: .zero) { self.report(.expired(name)) }
                 return
             }

@@ -22,7 +22,8 @@ struct InvalidationQueue {
     private var slots = CircularBuffer<Invalidation?>()
     /// The position of the first slot, counted from the creation of the queue.
     private var start = 0
-    /// The positions of each key below `indexedEnd`, ascending. Only a lookup extends this index.
+    /// For each key, the positions of its invalidations below `indexedEnd`, ascending. Only a lookup extends this
+    /// index.
     private var positions: [ObjectName: ArraySlice<Int>] = [:]
     private var indexedEnd = 0
 

@@ -13,8 +13,8 @@ struct KeyUse: Sendable {
         if flags.contains(.write) {
             self.changed.formUnion(transaction.namesChangedByCommand)
         } else if flags.contains(.readsAnyKey) {
-            // The command's user may read all keys of this database, but the transaction may also have keys of other
-            // clients.
+            // Take all keys of the command's database, which its user may read. Keys of other databases may belong to
+            // other clients that share the transaction.
             self.read.formUnion(transaction.keys.map(\.name).filter { $0.bucket == names.first?.bucket })
         } else {
             self.read.formUnion(names)
@@ -24,7 +24,7 @@ struct KeyUse: Sendable {
 
 /// One command of a tracking client. It collects the keys that the command uses, and registers them if it succeeds.
 final class TrackedCall {
-    /// What a read has found.
+    /// A key that the command has read, with its version and expiry.
     struct Read {
         let name: ObjectName
         /// Nil if the command's own transaction has changed the key, so that the version is not known.
@@ -33,13 +33,13 @@ final class TrackedCall {
     }
 
     let tracker: Tracker
-    /// The position in the reports when the command began.
+    /// How many change reports `Tracking` had received when the command began.
     let position: Tracking.Position
     /// False if `OPTIN` or `OPTOUT` excludes the command, and in `BCAST` mode.
     let tracksReads: Bool
     private let interruptions: Int
     private var reads: [ObjectName: Read] = [:]
-    /// The keys that the command has changed, each with whether no other work shares the write.
+    /// The keys that the command has changed. The value is true if no other client's work shares the write.
     private var changes: [ObjectName: Bool] = [:]
 
     init(_ tracker: Tracker, position: Tracking.Position, tracksReads: Bool) {

@@ -71,7 +71,7 @@ final class Tracker {
         self.service.tracking.register(read, for: self, since: position)
     }
 
-    /// Invalidates keys that the latest command reads in a way that cannot be tracked.
+    /// Invalidates `names` at once, because the latest command reads them in a way that cannot be tracked.
     func onUntrackableRead(of names: [ObjectName]) {
         guard self.tracksReads else { return }
         self.lastRead = self.client?.pipeline.last?.number
@@ -166,11 +166,12 @@ final class Tracker {
         self.send(due)
     }
 
-    /// Called several times a second.
+    /// Expires `ownWrites`, handles a change of user and sends due invalidations. Called several times a second.
     func review(at now: Instant) {
         if !self.ownWrites.isEmpty { self.ownWrites = self.ownWrites.filter { now < $0.value } }
         if let user = self.client?.user, user !== self.user {
-            // Changes of keys that the new user may not read are not announced.
+            // Invalidate everything, because the client gets no announcements for cached keys that the new user may not
+            // read.
             if self.options.mode == .broadcast, user.name != self.user.name { self.invalidateAll() }
             self.user = user
         }

@@ -4,8 +4,8 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// Client-side caching on a node with tracking clients: it receives the reports of all nodes, and decides what to
-/// invalidate (docs/internals/messaging.md#tracking).
+/// Client-side caching on a node with tracking clients. It receives the change reports of every node's
+/// `ChangeReporter`, and decides what to invalidate (docs/internals/messaging.md#tracking).
 final class Tracking {
     /// A position in the sequence of reports.
     struct Position {
@@ -41,7 +41,7 @@ final class Tracking {
     private var isSubscribed = false
     private var streams = ReportStreams()
     private var recent = RecentChanges()
-    /// The keys that are being read for comparison, and whether another read must follow.
+    /// The keys that `verify` is reading, each with whether another read must follow.
     private var verifications: [ObjectName: Bool] = [:]
     private var lastWritten: Set<ObjectName> = []
     private var routingStamp: UInt64 = 0
@@ -182,7 +182,7 @@ final class Tracking {
     func onEvent(_ event: TrackingEvent, from node: NodeID) {
         switch event {
         case .stored(let name, let digest):
-            // Clients that have read the key since the first report of this record may or may not have seen it.
+            // If another replica has already reported this record, clients may have read it since, so compare versions.
             if self.recent.note(name, digest: digest) {
                 self.verify(name)
             } else {
@@ -228,7 +228,7 @@ final class Tracking {
         if self.streams.remove(node) { self.reset() }
     }
 
-    /// Whether a peer may serve reads without reporting its changes, as one of an older version does.
+    /// Whether a reachable peer may serve reads without reporting its changes, as a node of an older version does.
     private var hasSilentPeer: Bool {
         let links = self.service.links
         return (links.current + links.older).contains { !self.streams.contains($0) && self.service.host.canReach($0) }

@@ -93,7 +93,7 @@ final class BlockedClient: Work {
     /// Ends the wait with `reply`, unless a look in progress pops an element.
     func dismiss(with reply: Reply) { if self.isLooking { self.dismissal = reply } else { self.end(reply) } }
 
-    /// Looks one last time, because the node is stopping.
+    /// Checks the keys one last time and then ends the wait, because the node is stopping.
     func hurry() {
         self.deadline = self.service.host.instant
         self.wake()
@@ -200,7 +200,7 @@ final class BlockedClient: Work {
         }
     }
 
-    /// The pop is undone, so the length that was recorded after it is no longer valid.
+    /// Called when the pop is undone. The queue length that was cached after the pop is then no longer valid.
     func restart() {
         self.reservation.release()
         self.service.blocked.lengths.note(self.sources[self.source], length: 1)
@@ -230,7 +230,7 @@ final class BlockedClient: Work {
     }
 
     /// Reserves the memory for the reply, and then looks again. Without the reservation, all waiting clients would
-    /// build their replies each time that there is room for one.
+    /// build their replies each time that there is room for a single reply.
     private func waitForMemory() {
         self.cancelTimer = self.service.host.schedule(after: Self.memoryWaitStep) { [weak self] in
             guard let self else { return }
@@ -251,7 +251,7 @@ final class BlockedClient: Work {
         if self.isWoken { return self.look() }
         let now = self.service.host.instant
         if self.isDue(at: now) {
-            // The timeout has expired during a look that left an element, which the client may now take.
+            // The timeout expired while an element was left for another node's client. This client may now take it.
             guard self.retryAt == nil else { return self.look() }
             return self.isForever ? self.end(nil) : self.timeOut()
         }

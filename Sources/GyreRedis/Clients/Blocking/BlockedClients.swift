@@ -21,7 +21,8 @@ final class BlockedClients {
         case deferred(until: Instant)
     }
 
-    /// A client with more keys than this is not announced to other nodes, because that costs a message per key and job.
+    /// A client with more keys than this is not announced to other nodes, because each pop would cost a message per
+    /// key.
     private static let announcedKeysMax = 8
 
     private unowned let service: RedisService
@@ -70,8 +71,8 @@ final class BlockedClients {
         for name in client.sources { self.waiting[name]?.noteWait(of: client, isAnnounceable: isAnnounceable) }
     }
 
-    /// Records that a client that was woken during a look begins another look. It must be woken again for further
-    /// elements.
+    /// Records that a client checks its keys again, because it was woken during the previous check. It must be woken
+    /// again for further elements.
     func noteRepeatedLook(of client: BlockedClient) {
         for name in client.sources { self.waiting[name]?.noteLook(of: client) }
     }
@@ -90,7 +91,7 @@ final class BlockedClients {
             if self.waiting[name]?.clients.isEmpty ?? false { self.waiting[name] = nil }
             let isFilled = self.lengths.length(of: name) > 0
             if wasAnnounced { self.report(name, isFilled: isFilled) }
-            // The owner that has just received the report wakes the other clients when it is their turn.
+            // The owner that has just received the report wakes the clients that began to wait after `sinceMax`.
             let sinceMax =
                 wasAnnounced && self.registrations.usesOwners ? self.registrations.nextSince(for: name) : .max
             if isFilled { filled.append((name, sinceMax)) }
@@ -230,12 +231,12 @@ final class BlockedClients {
         self.registrations.send(.init(since: since, watches: watches, lookedAt: lookedAt), for: name)
     }
 
-    /// Returns the keys that a client watches for every fill, because it does not join the owners' waiting line.
+    /// Returns the keys for which a client must be told of every fill, because it is not in the owners' waiting line.
     private static func watchedKeys(of client: BlockedClient) -> [ObjectName] {
         client.sources.count > Self.announcedKeysMax ? client.sources : client.streams
     }
 
-    /// Renews the watches of a client that is about to read its keys.
+    /// Renews the requests to be told of every fill, for a client that is about to read its keys.
     func beginLook(of client: BlockedClient) {
         guard self.registrations.isActive else { return }
         let now = self.service.host.instant

@@ -3,9 +3,9 @@ import GyreCausality
 import GyreData
 import GyreMessages
 
-/// What a node knows about the lengths of the lists and sorted sets for which its clients block.
+/// Caches the lengths of the lists and sorted sets for which the clients of this node block.
 ///
-/// Without this knowledge, a client with many keys would read all of them for each element.
+/// Without this cache, a client with many keys would read all of them for each element.
 final class QueueLengths {
     private struct Observation {
         /// A lower bound of the number of elements.
@@ -53,7 +53,7 @@ final class QueueLengths {
         }
     }
 
-    /// Records a push to an empty key, if the key is of interest to this node.
+    /// Records a push to an empty key, if a client waits for the key or its length is cached or being read.
     func noteFilled(_ name: ObjectName) {
         guard self.service.blocked.isAwaited(name) || self.observations[name] != nil || self.reads[name] != nil else {
             return

@@ -27,7 +27,7 @@ struct RemoteWaiters {
 
     /// The length of a turn.
     static let turnSpan = TimeSpan.milliseconds(200)
-    /// Without this limit, the client of a failed node would keep its turn on a key that changes constantly.
+    /// The limit on restarts of a turn. Without it, the client of a failed node would keep its turn on a busy key.
     private static let renewalsMax = 4
     /// The maximum number of keys whose waiters are remembered.
     private static let keysMax = 65_536
@@ -53,7 +53,8 @@ struct RemoteWaiters {
         return previous != nil && !isSameClient
     }
 
-    /// Until when a local client must leave the elements of a key to remote clients; nil if it may take one now.
+    /// Returns the time until which a local client must leave a key's elements to remote clients, or nil if it may take
+    /// one now.
     ///
     /// `available` is the number of elements that earlier local clients leave. The remote clients that began to wait
     /// before `since` get one each.

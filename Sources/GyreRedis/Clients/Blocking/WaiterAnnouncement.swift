@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import NIOCore
 
-/// What a node of a small cluster broadcasts about a key for which clients may be blocked.
+/// The message that a node of a small cluster broadcasts about a key for which clients may be blocked.
 ///
 /// On the channel `\0filled`: name, node, u64 time since which its first client has waited, u8 filled.
 struct WaiterAnnouncement {

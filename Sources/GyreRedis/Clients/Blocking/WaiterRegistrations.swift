@@ -14,7 +14,7 @@ final class WaiterRegistrations {
         var nextSince: UInt64 = 0
     }
 
-    /// A watch is renewed by the first read that begins after this interval.
+    /// A watch, which is a request to be notified of every fill, is renewed by the first read after this interval.
     private static let renewalInterval = BlockedClient.interval / 2
     /// How long a watch is relied on. The owners keep it longer.
     private static let watchSpan = BlockedClient.interval * 2
@@ -25,8 +25,8 @@ final class WaiterRegistrations {
     private var registered: [ObjectName: Registered] = [:]
     /// Whether reports go to the owners of a key instead of to all nodes.
     private(set) var usesOwners = false
-    /// Whether clients register at the owners. They do whenever another node may be using the owners, even if this node
-    /// does not: it may have a link to an older node, or be the first to learn that the cluster has become small.
+    /// Whether this node registers its clients at the owners. It does so whenever another node may be using the owners,
+    /// even if `usesOwners` is false here because of a link to an older node, or because the cluster has just shrunk.
     private(set) var isActive = false
     private var activeUntil = Instant.start
     private var routingStamp: UInt64 = 0

@@ -4,8 +4,8 @@ import NIOCore
 
 /// The nodes whose clients wait for keys that this node owns. Only large clusters use it.
 ///
-/// Every owner of a key has the registrations, and one of them is told of each fill. It wakes the node with the
-/// longest-waiting client, and all nodes that watch the key.
+/// Every owner of a key has the registrations, and one owner is told whenever the key is *filled*, that is, may have an
+/// element. It wakes the node with the longest-waiting client, and all nodes that asked to hear of every fill.
 final class WaiterRegistry {
     private struct Entry {
         let node: NodeID

@@ -3,11 +3,11 @@
 /// Every pop consults the line, so clients are found by binary search.
 struct WaitingLine {
     private(set) var clients: [BlockedClient] = []
-    /// The clients that have looked and found nothing.
+    /// The clients that have checked their keys and found nothing.
     private var waited: [BlockedClient] = []
     /// The clients in `waited` that may be announced to other nodes.
     private var announceable: [BlockedClient] = []
-    /// All clients with a lower serial number have been woken during their current look.
+    /// All clients with a lower serial number have already been woken during their current check of the keys.
     private var wokenEnd: UInt64 = 0
 
     /// The client that other nodes are told about.
@@ -28,7 +28,7 @@ struct WaitingLine {
 
     mutating func noteLook(of client: BlockedClient) { self.wokenEnd = min(self.wokenEnd, client.serial) }
 
-    /// How many of the clients before this one have looked and found nothing.
+    /// Returns how many of the clients before `client` have checked their keys and found nothing.
     func waitedCount(before client: BlockedClient) -> Int { self.waited.count(below: client.serial) }
 
     /// Returns those of the first `count` clients that precede `client` and began to wait no later than `sinceMax`.
