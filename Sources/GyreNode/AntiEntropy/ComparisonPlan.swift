@@ -11,7 +11,7 @@ enum ExchangePurpose: Hashable {
     case missedWrites
     /// Buckets are switching to strict keys. `number` identifies the plan.
     case strictSwitch(number: UInt64)
-    /// This node has forgotten its promises, and fetches the records that were proposed under them.
+    /// This node has forgotten its promises for strict keys, and fetches the records proposed under them (`OpenFloor`).
     case openFloor(plan: UInt64)
     /// This node has lost its disk and is rebuilding it.
     case rebuild
@@ -44,7 +44,7 @@ enum ExchangePurpose: Hashable {
         }
     }
 
-    /// Whether the comparison is needed to close an open floor (`OpenFloor`).
+    /// Whether the comparison fetches the records that were proposed under forgotten promises (`OpenFloor`).
     var closesFloor: Bool { if case .openFloor = self { true } else { false } }
 
     /// Whether this node only sends records and fetches none.
@@ -138,7 +138,7 @@ struct RepairRun {
     var parts: [Part]
     let began: Instant
 
-    /// When the last part ended or was given up. It is meaningful only once the repair is over.
+    /// When the last node finished its part or timed out. It is meaningful only once the repair is over.
     var ended: Instant {
         self.parts.map { $0.isOver ? $0.heardAt : $0.heardAt.advanced(by: Self.absence) }.max() ?? self.began
     }

@@ -7,7 +7,7 @@ import NIOCore
 package struct ExchangeOptions: Sendable {
     /// Whether partitions are compared periodically, in addition to requested repairs.
     package var hasRounds = true
-    /// Whether a refused hint or an open floor leads to a comparison. Only simulations turn this off,
+    /// Whether a refused hint or forgotten promises (`OpenFloor`) lead to a comparison. Only simulations turn this off,
     /// to test other mechanisms by themselves.
     package var comparesMissedWrites = true
     /// Each partition is compared with each other owner about this often.
@@ -23,8 +23,8 @@ package struct ExchangeOptions: Sendable {
     package var servedWorkMax = 4_096
     /// The timeout for an answer.
     package var timeout = TimeSpan.seconds(5)
-    /// The timeout for the first question, which the peer answers from memory. A missing answer usually means that the
-    /// peer is not connected to this node yet.
+    /// The timeout for the request for the Merkle root, which the peer answers from memory. A missing answer usually
+    /// means that the peer is not connected to this node yet.
     package var rootTimeout = TimeSpan.seconds(1)
     /// Added to the timeout if the answer may contain records, because their size is not known in advance.
     package var recordsAllowance = TimeSpan.zero
@@ -43,11 +43,11 @@ package struct ExchangeOptions: Sendable {
 
     /// The number of records to read in the first batch, before their typical size is known.
     static let firstReads = 16
-    /// A lost or gained partition is copied on its first fetch, unless it already has objects in more leaves than this.
-    /// Comparing it then costs less.
+    /// In a rebuild or ring change, the first fetch of a partition copies it whole, unless more than this many local
+    /// leaves already have objects. Comparing it then costs less.
     static let firstFetchLeavesMax = MerkleShape.leavesPerPartition / 4
-    /// Caps the debt of the byte budget, in seconds of pause. An exchange that waits for a dead peer counts as busy
-    /// although it does no work.
+    /// The longest pause, in seconds, that an overdrawn byte budget can cause. The limit is needed because an exchange
+    /// that waits for a dead peer is charged although it does no work.
     static let restSecondsMax: Int64 = 5
 
     /// Estimates how many records fit into `room` bytes, given that `count` earlier records totaled `bytes`. Returns at
@@ -86,7 +86,7 @@ struct ExchangeOperation {
     /// The differing objects of the current page that remain to be fetched (`pull`) and sent (`push`).
     var pull: [ObjectName] = []
     var push: [ObjectName] = []
-    /// The objects to fetch of which both replicas have a version.
+    /// The objects in `pull` that exist on both replicas.
     var reconcile: Set<ObjectName> = []
     /// The objects that the outstanding question requests.
     var asked: [ObjectName] = []
@@ -141,7 +141,7 @@ struct DelayedPage {
     let question: ExchangeQuestion
     let partition: Int
     let asker: ExchangeAsker
-    /// When the request is served regardless of the throttle, well before the other node gives up on it.
+    /// When the request is served regardless of `TransferThrottle`, well before it times out on the other node.
     let deadline: Instant
 }
 

@@ -47,7 +47,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
     /// Calls `body` with each exchange that this node leads. It must not begin or end an exchange.
     func visit(_ body: (borrowing ExchangeOperation) -> Void) { self.led.visit(body) }
 
-    /// `mergesInFlight` is the node's count of the storage requests for served merges.
+    /// Checks the running totals. `mergesInFlight` is the node's count of the storage requests for served merges.
     func checkInvariants(mergesInFlight: Int) throws(InvariantViolation) {
         try requireTotal("merges for other exchanges", self.mergesServed, recounted: mergesInFlight)
         guard self.count + self.served.count > 0 else { return }
@@ -73,7 +73,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
     /// Begins an exchange. Returns false if the local tree of the partition is not built yet.
     func begin(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose, _ host: inout Host) -> Bool {
         guard let root = host.forest.root(of: partition) else { return false }
-        // Only an exchange that wants all of the peer's records may copy the partition instead of comparing it.
+        // Only an exchange that needs all of the peer's records may copy the partition instead of comparing it.
         var copyLeavesMax: Int?
         if !purpose.isHandover, !purpose.closesFloor, purpose.region == nil, !(purpose.repair?.isDry ?? false),
             purpose.repair?.bucket == nil
@@ -376,7 +376,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             return self.follow(index, next, &host)
         }
         if self.led[index].purpose.isRingChange { host.visit(.recordsFetched) }
-        // Request the records again that did not fit into the answer.
+        // Requeue the records that did not fit into the answer.
         self.led[index].pull.insert(contentsOf: asked[records.count...], at: 0)
         self.merge(index, records, &host)
     }
@@ -456,7 +456,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.ask(index, .merge(part), &host)
     }
 
-    /// A record that differs could not be read, so a repair must not count this comparison as done.
+    /// Notes that a differing record could not be read, so that a repair does not count this comparison as done.
     private func noteUnreadableRecord(_ exchange: Int) {
         if self.led[exchange].purpose.repair != nil { self.led[exchange].hasLeftOut = true }
     }
@@ -570,7 +570,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             case .same: self.reply(to: asker, .same, &host)
             case .inners(let words): self.reply(to: asker, .inners(words), &host)
             case .notReady:
-                // A peer would keep waiting for a tree that cannot be built.
+                // Do not answer `notReady`, or the peer would keep waiting for a tree that cannot be built.
                 if case .node = asker, host.isTreeDamaged(partition) {
                     return self.reply(to: asker, .overloaded, &host)
                 }
@@ -766,7 +766,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.budget = min(perSecond / 10, self.budget + usual * pace / 100)
     }
 
-    /// Accounts for a page by its number of keys or its bytes, whichever is closer to the limit of a page.
+    /// Charges a page to the throttle. Its size is its share of the key limit or of the byte limit, whichever is
+    /// larger.
     private func notePage(_ records: [NamedRecord], _ direction: TransferThrottle.Direction, _ host: inout Host) {
         let bytes = records.reduce(0) { $0 + $1.bytes }
         let permille = max(
@@ -814,6 +815,6 @@ extension ExchangeQuestion {
 }
 
 extension ExchangeAnswer {
-    /// The inner nodes of a partition without objects.
+    /// The hashes of the inner Merkle nodes of an empty partition.
     fileprivate static let emptyInners = [UInt64](repeating: 0, count: MerkleShape.fanOut)
 }

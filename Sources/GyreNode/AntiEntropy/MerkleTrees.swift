@@ -15,7 +15,8 @@ protocol TreeHost: NodeContext, ~Copyable {
 
 /// The Merkle trees of a node's store (docs/internals/repair.md#merkle-trees).
 ///
-/// The trees follow every change. One scan at a time rebuilds them after a crash, corrects a leaf, or scrubs the store.
+/// The trees follow every change. One scan runs at a time. It rebuilds a tree after a crash, corrects a leaf, or
+/// belongs to the scrub, which periodically verifies the whole store.
 final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private(set) var forest: MerkleForest
     /// The leaves in which each bucket has keys. It follows the same changes and scans as the trees.
@@ -24,7 +25,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private var scan: TreeScan?
     /// The earliest time for the next scan.
     private var nextAt = Instant.start
-    /// Until then, scans that build trees follow each other without waiting for a tick.
+    /// Until this time, scans that build trees follow each other without waiting for a tick.
     private var burstUntil = Instant.start
     /// The earliest time for the next scan of the scrub.
     private var scrubAt = Instant.start
@@ -76,7 +77,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         switch change.before {
         case .absent: self.forest.onChange(name.token, old: nil, new: change.after.rawValue)
         case .record(let old): self.forest.onChange(name.token, old: old.rawValue, new: change.after.rawValue)
-        // The digest that the tree has counted for the record is unknown.
+        // The record's old digest is unknown and cannot be removed from the tree, so the leaf must be rebuilt.
         case .unreadable: self.suspect(self.leaf(of: name.token))
         }
     }
@@ -183,7 +184,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         if isAwaited, host.now.instant < self.burstUntil {
             return self.continueScan(&host)
         }
-        // Scans block the writer, so they may use at most half of the time.
+        // Scans block the disk's writer thread, so they may use at most half of the time.
         self.nextAt = host.now.instant.advanced(by: host.now.instant.since(scan.began))
     }
 
@@ -223,7 +224,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         self.lacksEndings = false
     }
 
-    /// What to scan next; nil when nothing is due.
+    /// Returns the next scan, or nil if none is due.
     private func nextScan(at now: Instant) -> TreeScan? {
         guard self.options.isOn, self.scan == nil, now >= self.nextAt else { return nil }
         if let suspect = self.suspects.first, self.forest.isReady(suspect.partition) {

@@ -23,7 +23,7 @@ protocol RepairHost: NodeContext, ~Copyable {
     func baseOwners(of partition: Int) -> ArraySlice<NodeID>
     func visitExchanges(_ body: (borrowing ExchangeOperation) -> Void)
 
-    /// Returns false if the local tree of the partition is not built yet.
+    /// Begins an exchange. Returns false if the local tree of the partition is not built yet.
     mutating func beginExchange(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose) -> Bool
     /// Reports a successful comparison to the mechanism that planned it.
     mutating func noteCompared(_ operation: ExchangeOperation)
@@ -46,7 +46,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     private var finishedParts: [(id: UInt64, counts: RepairCounts)] = []
     /// Whether this node replaces a lost disk, and does not have all its data yet.
     private(set) var mustRebuild: Bool
-    /// The progress of that rebuild; nil until the ring is known.
+    /// The progress of the lost disk's rebuild; nil until the ring is known.
     private var rebuild: Rebuild?
 
     init(mustRebuild: Bool) { self.mustRebuild = mustRebuild }
@@ -377,7 +377,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         let purpose = operation.purpose
         guard let index = self.plans.firstIndex(where: { $0.purpose == purpose }) else { return }
         self.plans[index].active -= 1
-        // A repeated comparison finds the keys again that the first one has counted.
+        // A repeated comparison finds the same keys again, so they must not be counted twice.
         let isRepeat = self.plans[index].repeats[operation.partition]?[operation.peer] != nil
         for part in self.plans.indices
         where part == index || purpose == .rebuild && self.plans[part].countsRebuild {

@@ -1,6 +1,6 @@
 import GyreBase
 
-/// The mean latency of one kind of client request, compared with its usual value. Pure value.
+/// The mean latency of one kind of client request in the current time window, compared with its usual value.
 struct LatencyTrend {
     /// A window with fewer requests is ignored, because one slow request would decide its mean.
     private static let samplesLeast: Int64 = 5
@@ -38,8 +38,7 @@ struct LatencyTrend {
     }
 }
 
-/// Slows the copying of partitions while this node's clients wait longer than usual
-/// (docs/internals/ring.md). Pure value.
+/// Slows the copying of partitions while this node's clients wait longer than usual (docs/internals/ring.md).
 ///
 /// Invariant: no page has to wait longer than `delayMax`, so a transfer never stops.
 struct TransferThrottle {
@@ -56,12 +55,13 @@ struct TransferThrottle {
     private static let firstPageInterval = TimeSpan.milliseconds(8)
     /// The number of consecutive windows with usual latency after which the level falls by one.
     private static let calmWindowsNeeded = 4
-    /// The maximum unused time that carries over. It is needed because waiting pages are released only once per tick.
+    /// The most unused time that is credited to the next page. Credit is needed because waiting pages are released only
+    /// once per tick.
     private static let creditMax = TimeSpan.milliseconds(20)
 
     var reads = LatencyTrend()
     var writes = LatencyTrend()
-    /// From 0, which imposes no limit, to `levelMax`.
+    /// The strength of the throttling, from 0 (no limit) to `levelMax`.
     private(set) var level = 0
     private var calmWindows = 0
     private var windowEnd = Instant.start

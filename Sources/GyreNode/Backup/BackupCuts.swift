@@ -25,8 +25,8 @@ protocol CutHost: NodeContext, ~Copyable {
 
 /// Takes consistent cuts for backups, as their coordinator and as a member (docs/internals/backups.md).
 ///
-/// Each member holds back its disk's replies to writes and opens a view of its store. If all members were holding at
-/// one moment, their views together show the cluster at that moment.
+/// Each member begins a *hold*, during which it delays its disk's replies to writes, and opens a *view*, a snapshot of
+/// its store. If all members were holding at one moment, their views together show the cluster at that moment.
 final class BackupCuts<Host: CutHost & ~Copyable> {
     private var attempts: [CutAttempt] = []
     private var views: [CutView] = []
@@ -187,7 +187,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
 
     // MARK: - Holding back replies, as a member
 
-    /// Why this node cannot take part in a cut now; nil if it can.
+    /// Returns the reason why this node cannot take part in a cut now, or nil if it can.
     private func refusalOfCut(in ring: CutMessage.RingStamp, _ host: inout Host) -> CutMessage.Refusal? {
         if !host.canTakeCut { return .unavailable }
         if host.stableRing != ring { return .ringChanging }
@@ -209,7 +209,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         let now = host.now.instant
         let number = self.nextNumber()
         let limit = TimeSpan.milliseconds(Int64(min(limitMilliseconds, CutReport.limitMilliseconds.upperBound)))
-        // The node resumes at a tick, which must come before the limit.
+        // A hold ends only at a tick, so schedule its end early enough to stay within the limit.
         let margin = min(host.options.tickInterval, limit / 5)
         self.hold = ReplyHold(view: number, began: now, resumesAt: now.advanced(by: limit + -margin))
         self.views.append(
@@ -231,7 +231,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
     }
 
     private func onViewOpened(_ number: UInt64, _ outcome: ViewOutcome, _ host: inout Host) {
-        // The node has closed the view in the meantime, but the disk may have received the two requests in either order.
+        // If the view was closed meanwhile, close it again: the disk may have processed the close before the open.
         guard let view = self.views.first(where: { $0.number == number }) else {
             return self.closeStored(number, &host)
         }

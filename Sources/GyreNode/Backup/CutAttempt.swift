@@ -7,7 +7,7 @@ struct CutAttempt {
     enum Phase {
         /// Members say whether they can take part. No writes are paused.
         case probing
-        /// Members hold their replies and open their views.
+        /// Members delay their disks' replies to writes, and open snapshots of their stores (`CutView`).
         case holding
         /// Members resume, and confirm that they were still holding.
         case releasing
@@ -109,7 +109,8 @@ struct CutAttempt {
         self.members.removeAll { nodes.contains($0) }
     }
 
-    /// Only the first cause is recorded. While one member is late, the others resume through no fault of their own.
+    /// Fails the attempt because `nodes` are late, unless it has failed already. Only the first cause is recorded,
+    /// because one late member makes the holds of the others time out too.
     private mutating func markLate(_ nodes: [NodeID]) {
         guard !nodes.isEmpty, !self.hasFailed else { return }
         self.report.late = nodes.sorted()

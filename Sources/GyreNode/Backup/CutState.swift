@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// A view of the store that this node has opened for a cut, with the hash trees of that moment.
+/// A snapshot of the store that this node has opened for a cut, with the Merkle trees of that moment.
 struct CutView {
     /// The maximum number of open views.
     static let countMax = 8
@@ -24,9 +24,10 @@ struct CutView {
     /// The disk space at the time of the cut.
     let disk: DiskSpace
     var closesAt: Instant
-    /// Whether the node was still holding when it was released. Only then may the view be read.
+    /// Whether the node's `ReplyHold` was still in effect when the coordinator released it. Only then may the view be
+    /// read.
     var isConfirmed = false
-    /// For how long the node held its replies.
+    /// How long the node delayed its disk's replies.
     var pause = TimeSpan.zero
 
     /// Whether the view must be closed, so that the files which it keeps do not fill the disk.
@@ -59,7 +60,8 @@ enum CutWork {
 }
 
 extension StorageOutcome {
-    /// Whether a hold delays it. Listings are delayed with the writes, because some of them are ordered among the writes.
+    /// Whether a `ReplyHold` delays this reply. Listings are delayed too, because some of them are ordered among the
+    /// writes.
     var waitsForCut: Bool {
         switch self {
         case .record, .digest, .absent, .figures, .viewed: false

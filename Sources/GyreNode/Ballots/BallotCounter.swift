@@ -4,7 +4,8 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Issues a node's ballots, and maintains the leased ceiling that replaces its promises after a restart.
+/// Issues a node's ballots, and leases a ceiling for them on disk. After a restart, that ceiling stands in for the
+/// promises that the node has forgotten.
 ///
 /// The counter is in nanoseconds. It exceeds every ballot that the node has seen, is never behind the cluster time, and
 /// advances with the monotonic clock. Safety does not depend on these clocks: a low ballot only costs a second attempt.
@@ -23,10 +24,10 @@ struct BallotCounter {
     private var anchor: UInt64
     private var anchoredAt: Instant
 
-    /// The disk guarantees that `promiseFloor` is at least this after a restart.
+    /// The highest leased ballot number on disk. After a restart, `promiseFloor` is at least this.
     private(set) var ceiling: UInt64
     private var requestedCeiling: UInt64
-    /// The promise for all keys, in place of those that this node has forgotten.
+    /// A ballot that counts as promised for every key, in place of the promises that this node has forgotten.
     private(set) var promiseFloor: WriteBallot
     /// A new ballot must exceed this, because the tombstone of a write with this ballot may have been removed.
     private var tombstoneFloor = WriteBallot.zero
@@ -73,7 +74,8 @@ struct BallotCounter {
         self.anchoredAt = now
     }
 
-    /// The ceiling to store so that `ballot` and the next ones are covered; nil if the last one requested is high enough.
+    /// Returns a new ceiling to store, which covers `ballot` and the next ballots. Returns nil if the last requested
+    /// ceiling is high enough.
     mutating func lease(for ballot: WriteBallot) -> UInt64? {
         guard self.requestedCeiling < Self.sum(ballot.number, Self.leaseSpan / 2) else { return nil }
         self.requestedCeiling = Self.sum(ballot.number, Self.leaseSpan)
@@ -113,20 +115,21 @@ extension Node {
         }
     }
 
-    /// A tombstone may be removed here while another owner keeps it, so no later write may get a lower ballot.
+    /// Makes later ballots exceed that of a tombstone, because this node may remove it while another owner keeps it.
     mutating func noteRemovable(_ tombstone: Siblings) {
         guard let cluster = self.clusterID, tombstone.ballots[cluster] > .zero else { return }
         self.raiseBallotFloor(to: tombstone.ballots[cluster])
     }
 
-    /// From now on, also after a restart, this node coordinates and promises only ballots above this one.
+    /// Makes this node coordinate and promise only ballots above `ballot`, even after a restart.
     mutating func raiseBallotFloor(to ballot: WriteBallot) {
         self.ballots.counter.observe(ballot.number, at: self.now.instant)
         self.ballots.counter.raiseTombstoneFloor(to: ballot)
         self.leaseBallots(upTo: ballot)
     }
 
-    /// Tells a peer the counter, so that its next ballots are high enough. `tag` is that of its locked read, if any.
+    /// Sends this node's ballot counter to a peer, so that the peer's next ballots are high enough. `tag` identifies
+    /// the peer's locked read, if any.
     mutating func tellBallotCounter(to node: NodeID, tag: UInt64 = 0) {
         let counter = self.ballots.counter.reading(at: self.now)
         self.send(node, .lock(.outbid(tag: tag, counter: counter)))

@@ -9,13 +9,14 @@ import NIOCore
 struct BallotMerge {
     /// The role of the record, which determines the promises that it must respect.
     enum Standing {
-        /// Its sender counts the answer as the acceptance of its ballot.
+        /// A write whose sender counts this node's answer as the acceptance of its ballot.
         case proposal
         /// A confirmation from the lock's holder, sent with this tag.
         case confirmation(holder: NodeID, tag: UInt64, changesVersions: Bool)
         /// A hint, a repair or a record of another region.
         case copy
-        /// A copy for a partition that is compared with all its owners before this node counts for it.
+        /// A copy for a partition that this node is still fetching from all its owners, and for which it does not count
+        /// toward a quorum yet.
         case filling
         /// A copy for a partition that cannot be locked until it has been fetched from every node that may store it.
         case unverifiable
@@ -100,7 +101,7 @@ extension Node {
         self.write(merge, isProposal: isProposal, isBelowPromise: merge.ballot < promised)
     }
 
-    /// Whether records of other senders have to wait for the lock of this key.
+    /// Whether records from nodes other than the lock holder must wait until the lock of this key ends.
     func holdsBackMerges(of name: ObjectName) -> Bool {
         self.ballots.promises[name]?.current != nil || self.isPrepared(name)
     }
@@ -123,7 +124,7 @@ extension Node {
         }
     }
 
-    /// The locks of a prepared transaction survive a restart, although its promises do not.
+    /// Whether a prepared transaction has locked the key. Its locks survive a restart, although its promises do not.
     private func isPrepared(_ name: ObjectName) -> Bool {
         !self.transactions.parts.isEmpty && (self.locks.grants.holder(of: name)?.phase ?? .locking) != .locking
     }
@@ -142,7 +143,7 @@ extension Node {
         let check =
             isProposal || isBelowPromise
             ? BallotCheck(cluster: merge.cluster, isProposal: isProposal, isBelowPromise: isBelowPromise) : nil
-        // Bypass `store`, which only delays requests for prepared transactions. This key cannot have one.
+        // Bypass `store`, which only delays requests for prepared transactions. No such transaction can have this key.
         self.effects.append(
             .store(
                 .merge(

@@ -10,7 +10,7 @@ struct BallotState {
     enum Deferred {
         /// A request that never reached the disk is refused.
         case storage(UInt64, StorageRefusal)
-        /// This node, as an owner, cannot serve the locked read or the confirmation of its own lock.
+        /// This node, as an owner, cannot serve the read or the confirmation for its own lock operation with this tag.
         case lockRefused(UInt64)
         /// This node, as an owner, finds the ballot of its own lock too low.
         case outbid(UInt64)
@@ -30,7 +30,7 @@ struct BallotState {
     /// For each key, the lock that further gets may join.
     var sharedGets: [ObjectName: SharedGet] = [:]
     var deferred: [Deferred] = []
-    /// Nil unless the promise floor may cover a forgotten promise that is still open.
+    /// The promises that this node has forgotten and that may still be open; nil if there are none.
     var openFloor: OpenFloor?
     var failedSets = FailedSets()
 

@@ -10,9 +10,9 @@ struct StrictLock {
     let cluster: ClusterID
     /// The ballot that the owners are asked to promise. It is issued when the read begins.
     var ballot: WriteBallot?
-    /// Whether the promises outlive the grants.
+    /// Whether the owners keep their promises after the lock has ended.
     var isFirm: Bool
-    /// Whether a record with this ballot may have left this node, and is not known to be chosen.
+    /// Whether a record with this ballot may have been sent, but is not known to be accepted by a majority.
     var hasProposed = false
     /// The record that the owners are confirming. The value is returned only after they have stored it.
     var confirming: ByteBuffer?
@@ -43,7 +43,7 @@ extension Node {
         if strict.ballot == nil {
             self.locks[index].strict?.ballot = ballot
             self.locks[index].strict?.readAt = self.now.wall
-            // The local lease is renewed while the other owners are asked.
+            // Renew this node's ballot lease now, so that the disk write overlaps with the requests to other owners.
             if self.locks[index].replicas.readers.first == self.me { self.leaseBallots(upTo: ballot) }
         }
         let tag = self.locks.tag(index)
@@ -100,7 +100,7 @@ extension Node {
         var record = record
         var needsBallot = stale.contains { Siblings.ballot(of: strict.cluster, in: $0.stored) != stored }
         if case .verify(let copy) = self.locks[index].purpose, stored < Siblings.ballot(of: strict.cluster, in: copy) {
-            // A ballot cannot be stored without a record, so the copy takes effect if the owners have none.
+            // A ballot cannot be stored without a record. If the owners have none, use the copy that is being verified.
             if record.readableBytes == 0, !Siblings.isTail(copy) { record = copy }
             needsBallot = true
         }
@@ -121,7 +121,8 @@ extension Node {
         if !needsBallot, stale.allSatisfy({ (try? Siblings(encoded: $0.stored))?.agrees(with: siblings) ?? false }) {
             return true
         }
-        // A `SET` replaces whatever the owners have, and its ballot drops what it does not cover.
+        // A `SET` needs no confirmation. It replaces the owners' records, and its ballot drops the versions that it
+        // does not cover.
         if case .write(let put) = self.locks[index].purpose, WriteRequest.put(put).isPlainSet,
             siblings.dependsOnly(on: strict.cluster)
         {
@@ -147,7 +148,7 @@ extension Node {
         }
         if isProposal, self.locks[index].strict?.isFirm == false {
             self.locks[index].strict?.isFirm = true
-            // Both paths take a new tag, so that an earlier answer cannot count as a firm promise.
+            // Both calls below assign a new tag, so that an earlier answer cannot count as a firm promise (`isFirm`).
             guard self.locks[index].purpose.transaction != nil else { return self.chooseOthers(index, than: nil) }
             return self.readAgain(index)
         }
@@ -163,7 +164,7 @@ extension Node {
         let role: RecordRole = keepsVersions ? .reaffirmation : .confirmation
         for node in self.locks[index].replicas.readers where self.locks[index].replicas.hasRead(node) {
             self.locks[index].replicas.setAnswer(nil, of: node)
-            // A read must not fail because a disk is nearly full.
+            // Use `.removal`, which a nearly full disk still accepts, because a read must not fail for lack of space.
             if node != self.me {
                 self.send(node, .replicate(tag: tag, name: name, record: record, need: .removal, role: role))
             } else if self.mergeRecord(record, of: name, from: .peer(node, tag: tag, need: .removal, role))

@@ -44,7 +44,7 @@ struct FailedSets {
 }
 
 extension Node {
-    /// Records that a client's `SET` has failed on the short path, and may still take effect.
+    /// Records that a client's `SET` has failed on the short path (`PlainSets.swift`), and may still take effect.
     mutating func noteFailedSet(of name: ObjectName) {
         let ballot = self.ballots.counter.issue(at: self.now)
         self.ballots.failedSets.insert(name, ballot: ballot)

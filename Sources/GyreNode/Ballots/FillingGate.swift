@@ -3,33 +3,35 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 
-/// The operations that must end before this node serves a comparison to a node that is filling a partition or closing
-/// its floor (docs/internals/strict-keys.md).
+/// The operations that must end before this node serves a comparison to a peer that lacks earlier promises
+/// (docs/internals/strict-keys.md).
 ///
-/// That node does not know the promises of its predecessor. It does not need them once it has every record that was
-/// proposed under them. Each such record is first stored by an owner whose lock still stands.
+/// Such a peer is taking over a partition from a predecessor, or has forgotten its own promises (`OpenFloor`). It does
+/// not need the promises once it has every record that was proposed under them. Each such record is first stored by an
+/// owner whose lock still stands.
 struct FillingGate {
     fileprivate let tokens: ClosedRange<Token>
     fileprivate var grants: [(name: ObjectName, grant: LockGrantTable.LockGrant)]
-    /// The gets that may have counted an answer of the predecessor.
+    /// The tags of the gets that may have counted an answer from the peer's predecessor.
     fileprivate var gets: [UInt64]
     /// The disk writes that were in flight when the last of those grants and gets ended; nil until then.
     fileprivate var writes: [UInt64]?
 }
 
 extension Node {
-    /// The gate that `node` must pass before it compares these tokens with this node; nil if it need not wait. Also
-    /// sends this node's ballot floor to `node`.
+    /// Returns the operations that must end before `node` may compare these tokens with this node, or nil if it need
+    /// not wait. Also tells `node` the ballot that new proposals must exceed.
     mutating func fillingGate(for node: NodeID, about tokens: ClosedRange<Token>) -> FillingGate? {
         guard self.hasAdopted(.ballots),
             self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
         else { return nil }
-        // That node has not seen the tombstones that were removed here.
+        // `node` has not seen the ballots of the tombstones that were removed here.
         if self.ballots.counter.floor > .zero { self.send(node, .lock(.floor(self.ballots.counter.floor.number))) }
         return self.gate(about: tokens)
     }
 
-    /// The gate for a node that is known to lack promises; nil if it need not wait.
+    /// Returns the operations on these tokens that a peer without earlier promises must wait for; nil if there are
+    /// none.
     mutating func gate(about tokens: ClosedRange<Token>) -> FillingGate? {
         var gets: [Int] = []
         self.gets.indices(into: &gets) { $0.strictRequest != nil && tokens.contains($0.name.token) }

@@ -3,8 +3,9 @@ import GyreCausality
 import GyreMessages
 import GyreRing
 
-/// Represents the promises that a node has forgotten. They count as open for every key of a partition until the node
-/// has fetched the records proposed under them from all other owners (docs/internals/strict-keys.md).
+/// The *floor*: one ballot that stands in for all promises that a node has forgotten. It counts as an open promise for
+/// every key of a partition until the node has fetched the records proposed under them from all other owners
+/// (docs/internals/strict-keys.md).
 struct OpenFloor {
     /// The pause after a comparison has failed midway, as it does repeatedly on a full disk.
     static let failurePause = TimeSpan.seconds(2)
@@ -30,7 +31,8 @@ extension Node {
         return floor.ballot
     }
 
-    /// Plans the comparisons for an open floor. A ring change moves records between owners, so they start again after it.
+    /// Plans the comparisons that close the floor. They start again after a ring change, which moves records between
+    /// owners.
     mutating func planFloorComparisons() {
         guard var floor = self.ballots.openFloor, floor.plan?.generation != self.ringChange.generation else { return }
         self.repairs.abandonPlans { $0.closesFloor }

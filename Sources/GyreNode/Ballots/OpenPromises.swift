@@ -62,8 +62,8 @@ extension Node {
         return self.locks[index].strict?.leavesPromiseOpen ?? false
     }
 
-    /// Whether another region writes this key. A ballot must not pin that region's versions, because this would restore
-    /// them after the region has replaced them.
+    /// Whether another region writes this key. A local ballot must not protect (pin) that region's versions, because
+    /// this would restore them after the region has replaced them.
     private mutating func isWrittenByOtherRegion(_ name: ObjectName, _ record: ByteBuffer, than cluster: ClusterID)
         -> Bool
     {

@@ -16,7 +16,7 @@ struct PendingWrites {
     /// the CPU cache.
     private static let countSlotsPerPlace = 16
 
-    /// Puts are at even indexes, and other disk work at odd ones. A free entry has the tag 0.
+    /// The tags of the writes. Puts are at even indexes, and other disk work at odd ones. A free entry has the tag 0.
     private var tags: [UInt64] = []
     private var names: [ObjectName?] = []
     private var ballots: [WriteBallot] = []

@@ -4,14 +4,15 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// The coordinator's side of the short path of `SET`, which needs no promises (docs/internals/strict-keys.md).
+/// The coordinator's side of the *short path*, on which a plain `SET` of a strict key is written without first
+/// collecting promises (docs/internals/strict-keys.md).
 extension Node {
     /// The delay before the coordinator retries an owner that had a higher promise. By then that owner has usually
     /// stored the promised ballot, and so can say whether it has seen the `SET`.
     private static let outbidDelay = TimeSpan.milliseconds(20)
 
-    /// Whether a `SET` may take the short path. This requires that a `SET` that the other owners reject can be proven
-    /// to have had no effect.
+    /// Whether a `SET` may take the short path. It may only if a rejection by the other owners would prove that it had
+    /// no effect.
     func hasShortPath(_ name: ObjectName, needed: Needed) -> Bool {
         let owners = self.ring.owners(of: self.ring.partition(of: name.token))
         return self.otherRing == nil && owners.count <= 3 && needed.most == owners.count / 2 + 1
@@ -52,8 +53,8 @@ extension Node {
         return grant.tag
     }
 
-    /// Holds back a read until the `SET` of its key is decided. If its dot reached an owner ahead of its record, that
-    /// owner could no longer prove that the `SET` had no effect.
+    /// Delays a read until the `SET` of its key is decided, and returns whether it did. If the `SET`'s dot reached an
+    /// owner ahead of its record, that owner could no longer prove that the `SET` had no effect.
     mutating func waitsForSet(_ request: StorageRequest) -> Bool {
         guard case .read(_, let name, _) = request, let tag = self.lockingSet(of: name) else { return false }
         self.ballots.sets.waitingReads[tag, default: []].append(request)

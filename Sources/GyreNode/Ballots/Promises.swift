@@ -32,14 +32,14 @@ struct Promise {
     var current: Current?
     /// The highest `lastBallot` of a lock that has ended, until the stored ballot reaches it.
     var earlier = WriteBallot.zero
-    /// Reads of the holder that wait for earlier writes, or for the lease.
+    /// The holder's reads that wait for earlier writes, or for the ballot lease to reach the disk.
     var reads: [PromiseRequest] = []
-    /// Records of other senders, which wait for the end of the lock.
+    /// Records from nodes other than the holder, which wait for the end of the lock.
     var merges: [BallotMerge] = []
 
     var isEmpty: Bool { self.current == nil && self.earlier == .zero && self.merges.isEmpty }
 
-    /// Ends the promise to the holder. A firm promise is kept in `earlier`.
+    /// Ends the promise to the holder. If `isFirm` is set, its ballot is kept in `earlier`.
     mutating func endCurrent() {
         if let current = self.current, current.isFirm { self.earlier = max(self.earlier, current.lastBallot) }
         self.current = nil
@@ -188,8 +188,8 @@ extension Node {
         for request in promise.reads { self.read(request, for: current.holder, earlier: promise.earlier) }
     }
 
-    /// Whether a promised read may begin. It must see every write that was accepted before the promise, and the ceiling
-    /// on disk must cover the promise.
+    /// Whether a promised read may begin. It must see every write that was accepted before the promise, and
+    /// `BallotCounter.ceiling` must cover the promised ballot.
     private func mayRead(_ name: ObjectName, promising ballot: WriteBallot) -> Bool {
         ballot.number <= self.ballots.counter.ceiling && !self.ballots.pendingWrites.contains(name)
     }

@@ -18,7 +18,8 @@ struct SetQueue {
     let number: UInt64
     var waiting: [QueuedSet] = []
     var batch: [QueuedSet] = []
-    /// Whether the short path has failed, so that the running or the next batch takes the lock.
+    /// Whether a write without the lock (`PlainSets.swift`) has failed, so that the current or next batch takes the
+    /// lock.
     var needsLock = false
     /// Whether the queue orders `SET`s without ballots, so that another owner can coordinate them.
     var isDelegating = false
@@ -53,7 +54,7 @@ struct SetQueues {
         self.countsByID[set.write.id] = count > 0 ? count : nil
     }
 
-    /// Adds a `SET` at the end of its key's queue. One that was rejected on the short path goes to the front.
+    /// Adds a `SET` at the end of its key's queue, or at the front if it was rejected on the short path.
     mutating func add(_ set: QueuedSet, wasRejected: Bool = false) {
         let name = set.write.name
         self.ensureQueue(for: name)
@@ -115,7 +116,7 @@ extension Node {
     private static let slowFailure = TimeSpan.seconds(1)
 
     mutating func beginSet(_ write: WriteRequest, _ route: Route) {
-        // A delegating queue's batch gets here if its bucket has become strict, or if it has a larger W.
+        // The batch of a queue with `isDelegating` gets here if its bucket has become strict, or if it has a larger W.
         if case .setQueue = route.target { return self.writeUnderLock(write, route.target, deadline: route.deadline) }
         let name = write.name
         let hasQueue = !self.ballots.sets.queues.isEmpty && self.ballots.sets.queues[name] != nil

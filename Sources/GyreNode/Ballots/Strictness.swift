@@ -8,7 +8,7 @@ package import NIOCore
 /// When a bucket uses ballots. A greater value is a stronger guarantee.
 enum BallotUse: Comparable {
     case never
-    /// Until the cluster grows beyond N nodes.
+    /// The bucket uses ballots until the cluster grows beyond N nodes.
     case whileAllNodesAreOwners
     case always
 }
@@ -18,13 +18,13 @@ extension Node {
     /// Whether this node runs the requests of a bucket by the protocol of strict keys.
     package mutating func usesBallots(in bucket: ByteBuffer) -> Bool { self.ballotUse(in: bucket) != .never }
 
-    /// When a bucket uses ballots with its current settings.
+    /// Returns the `BallotUse` of a bucket under its current settings.
     mutating func ballotUse(in bucket: ByteBuffer) -> BallotUse {
         let properties = self.buckets.table.properties(of: bucket)
         return self.ballotUse(in: bucket, with: properties, isRedisStrict: self.strictness.isRedisStrict)
     }
 
-    /// When a bucket would use ballots with these properties and this value of `strict-redis`.
+    /// Returns the `BallotUse` that a bucket would have with these properties and this value of `strict-redis`.
     mutating func ballotUse(in bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool) -> BallotUse
     {
         guard self.hasAdopted(.ballots), self.clusterID != nil, Self.showsOne(in: bucket, with: properties),

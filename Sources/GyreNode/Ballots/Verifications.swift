@@ -4,10 +4,11 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Copies whose ballot is below a promise of this owner.
+/// The received copies of records whose ballot is below a promise of this owner.
 ///
-/// Storing such a copy could make its ballot look chosen, although the promised ballot will drop it. The key is
-/// therefore read under its lock first, and the copy is merged together with a record that a majority has accepted.
+/// Storing such a copy could make its ballot appear accepted by a majority, although the promised ballot will drop it.
+/// A *verification* therefore first reads the key under its lock, and the copy is merged together with a record that a
+/// majority has accepted.
 struct Verifications {
     /// The maximum number of concurrent verifications.
     static let runningMax = 64
@@ -20,8 +21,8 @@ struct Verifications {
 }
 
 extension Node {
-    /// Inspects the disk's reply to a doubted merge. If the record needs a verification, queues one and returns nil.
-    /// Otherwise returns the outcome to report to the merge's source.
+    /// Inspects the disk's reply to a merge in `doubted`. If the record needs a verification, queues one and returns
+    /// nil. Otherwise returns the outcome to report to the merge's source.
     mutating func outcomeAfterDoubt(_ tag: UInt64, _ outcome: StorageOutcome) -> StorageOutcome? {
         guard let merge = self.ballots.verifications.doubted.removeValue(forKey: tag),
             case .refused(.promised) = outcome

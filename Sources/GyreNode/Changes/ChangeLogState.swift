@@ -19,9 +19,9 @@ package struct FeedQuestion {
 }
 
 /// A node's in-memory state of its change log (docs/internals/regions.md). The storage engine writes the entries; see
-/// `ChangeLog`. Pure value.
+/// `ChangeLog`.
 package struct ChangeLogState {
-    /// The change that the disk has to make to the log.
+    /// A request to the disk to turn the log on or off, or to begin a new run.
     package enum Turn {
         case off
         /// The log starts before the node's first write, so it is complete.
@@ -34,14 +34,15 @@ package struct ChangeLogState {
 
     /// The epoch of a log that began before its node's first write.
     static let firstEpoch: UInt64 = 1
-    /// The maximum number of questions that wait for the log to be turned on.
+    /// The maximum number of `FeedQuestion`s that wait for the log to be turned on.
     package static let questionsMax = 256
     /// The size of the smallest trim, and the amount of unneeded log that causes a trim between the periodic ones.
     private static let trimBytes: UInt64 = 2_048
 
     /// The part of the log that is known to be on the disk.
     package private(set) var extent: LogExtent
-    /// The runs of the present epoch.
+    /// The runs of the current epoch, one for each start of the node. An epoch is a period in which the log missed no
+    /// write.
     package private(set) var runs: LogRuns
     /// Whether the current run still belongs to an earlier start of the node.
     private var needsRun: Bool
@@ -56,7 +57,7 @@ package struct ChangeLogState {
     private var isTurning = false
     private var isTrimming = false
     private var updatesAtLastTrim: UInt64 = 0
-    /// The log is kept for readers of the feed until then.
+    /// The log is kept for readers of the feed until this time.
     private var watchedUntil: Instant?
     private var waitingQuestions: [FeedQuestion] = []
 
@@ -122,7 +123,8 @@ package struct ChangeLogState {
     ///
     /// The first of `places` is the reader's position. A further one marks the end of a page that it has read in part.
     package func resumePosition(of places: [FeedPlace]) -> UInt64? {
-        // The reader has no position here, so this member may be new. A log in its first epoch has all its writes.
+        // The reader has no position in this log, so this member may be new. A log in its first epoch has all the
+        // node's writes.
         guard let first = places.first else { return self.extent.epoch == Self.firstEpoch ? 0 : nil }
         return places.allSatisfy(self.runs.contains) ? first.position : nil
     }

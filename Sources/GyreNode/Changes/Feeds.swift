@@ -114,7 +114,8 @@ extension Node {
             }
             // The sort is stable, so the reader's position remains the first place of a silent member.
             feed.page.cursor.places.sort { $0.node < $1.node }
-            // An abandoned history may have removed more members, and its count would hide the next removal.
+            // The cursor may come from a cluster state that had more removed members, and that count would hide the
+            // next removal.
             if feed.page.hasGap {
                 feed.page.cursor.gone = min(feed.page.cursor.gone, UInt64(self.ringChange.banned.count))
             }

@@ -1,7 +1,7 @@
 package import GyreBase
 package import GyreMessages
 
-/// The history of one epoch of a change log (docs/internals/regions.md). Pure value.
+/// The history of one epoch of a change log (docs/internals/regions.md).
 ///
 /// Each start of the node begins a new run with a random ID, and a feed token names the run that issued it. A disk that
 /// was restored from a copy does not know the later runs, and its last run ends where the copy was taken.

@@ -9,7 +9,7 @@ extension ChangeLogState {
     /// The state that the disk has recorded.
     init(_ recovered: RecoveredState, _ document: RegionDocument, _ options: RegionOptions, at now: Instant) {
         let watchLeft = options.watchSpan / 24 * Int64(min(24, document.watchedFor))
-        // Without the stored runs, their tokens are treated as a gap, which is safe.
+        // If the stored `LogRuns` cannot be decoded, their feed tokens are treated as a gap, which is safe.
         let runs = recovered.logRuns.flatMap { try? LogRuns(fieldBytes: $0) }
         self.init(
             extent: recovered.changes, runs: runs, mayLackWrites: recovered.mayHaveForgotten,
@@ -83,7 +83,8 @@ extension Node {
         self.askLog(.trim(before: position), .trimmed)
     }
 
-    /// Readers of the feed may need the whole log. A region needs what follows the position that the disk has recorded for it.
+    /// The first log position that must be kept. Feed readers may need the whole log, and each region needs the entries
+    /// from its stored position on.
     private var firstNeededLogPosition: UInt64 {
         guard self.watchedFor == .zero, let document = self.regions.kept else { return 0 }
         return document.notes.map(\.position).min() ?? self.changeLog.extent.end
@@ -101,8 +102,8 @@ extension Node {
         self.askLog(.note([LoggedName(name, .own)], at: self.now.wall), .noted)
     }
 
-    /// Logs a transaction's records that are merged here, before its entry is removed. If a record's author is known
-    /// and reachable, only the author logs it.
+    /// Logs a transaction's records that are merged here, before its prepared state is removed. If a record's author is
+    /// known and reachable, only the author logs it.
     mutating func logChanges(of part: Participation) {
         self.changeLog.noteWrite()
         guard self.changeLog.isInUse || self.isLinked else { return }

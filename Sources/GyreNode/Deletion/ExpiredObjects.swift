@@ -13,18 +13,18 @@ struct ExpiryScan {
     var position: EndingPlace?
     /// How far the last page advanced in the expiry index.
     var progressMilliseconds: UInt64?
-    /// The last page has the values that expired before this time.
+    /// The last page lists the values that expired before this time.
     var cutoff = WallTime(milliseconds: 0)
     /// While the clock is not trusted, only values that were written since this time are removed.
     var trustedSince: WallTime?
     var requestsInFlight = 0
 }
 
-/// Removal of expired values. Each leaves a tombstone or a retired version, which a tombstone round collects later.
+/// Removal of expired values. Each leaves a tombstone or a retired version, which `TombstoneCollector` collects later.
 ///
-/// Each owner removes them independently, and all arrive at the same record. If the clock has jumped or has not been
-/// monitored for an hour, it is not trusted for values written before that (`ClockWatch`). A value is removed only
-/// after it has expired according to `removalTime`.
+/// Each owner removes them independently, and all arrive at the same record. For an hour after startup or a clock jump,
+/// the clock is not trusted for values written before that event (`ClockWatch`). A value is removed only after it has
+/// expired according to `removalTime`.
 extension Node {
     /// Requests the next page of objects with expired values, earliest expiry first, if a scan is due.
     mutating func collectExpired() {

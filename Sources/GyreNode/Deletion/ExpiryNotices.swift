@@ -13,7 +13,7 @@ struct ExpiryNotices {
     static let interval = TimeSpan.milliseconds(500)
 
     var until = Instant.start
-    /// Whether a node has tracking clients, so that every stored change is reported too.
+    /// Whether every change of a local record is reported too, as client-side caching requires.
     var reportsStored = false
     /// Where the next scan begins in the expiry index. `lookAt` is the earliest time for that scan.
     var place = EndingPlace(.firstExpiry)
@@ -80,7 +80,7 @@ extension Node {
         guard let moment = self.notices.moment else { return }
         self.notices.moment = nil
         guard case .listed(let page) = outcome else {
-            // These notices are lost, but those after the damaged part of the index need not be.
+            // Skip the damaged part of the index. Its notices are lost, but later ones can still be sent.
             let end = Ending(rawValue: moment.milliseconds + 1)
             if self.notices.place.ending < end { self.notices.place = EndingPlace(end) }
             self.notices.lookAt = self.now.instant.advanced(by: Self.failedScanDelay)

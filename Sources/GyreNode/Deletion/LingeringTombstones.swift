@@ -1,15 +1,16 @@
 import GyreBase
 import GyreMessages
 
-/// The tombstones that this node has offered to rounds without result (docs/internals/regions.md).
+/// The tombstones that this node has listed for `TombstoneCollector`, but that no round has removed
+/// (docs/internals/regions.md).
 ///
-/// A round drops a tombstone only if all owners in all regions have it. If some have dropped it and others have not,
-/// it stays until it is copied back.
+/// A round drops a tombstone only if all owners in all regions have it. If only some owners have dropped it, it stays
+/// until it is copied back to them.
 struct LingeringTombstones {
     private static let countMax = 65_536
-    /// The maximum number of tombstones sent after one listing.
+    /// The maximum number of tombstones sent to other regions after one listing.
     private static let batchMax = 1_024
-    /// A tombstone that has been sent is sent again after this multiple of the first delay.
+    /// A tombstone is resent after this multiple of `DeletionOptions.lingerDelay`.
     private static let repeatFactor: Int64 = 6
 
     private var dueAt: [TombstoneMark: Instant] = [:]

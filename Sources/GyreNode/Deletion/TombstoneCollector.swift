@@ -27,7 +27,7 @@ protocol TombstoneHost: NodeContext, ~Copyable {
 
     /// Sends a message to a node of any region.
     mutating func say(_ node: NodeID, _ message: PeerMessage)
-    /// What a round may do with a listed record; nil if it must stay for now.
+    /// Returns the `RoundEntry` for a listed record, or nil if the record may not be collected yet.
     mutating func offer(_ entry: ListedObject) -> RoundEntry?
     /// Begins to join a record's siblings into one version, if that is this node's task.
     mutating func tryToJoinSiblings(of entry: RoundEntry, isLedHere: Bool) -> Bool
@@ -63,7 +63,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
 
     init(incarnation: UInt64) { self.number = incarnation }
 
-    /// A hint was stored here, so this node cannot confirm a round whose marker it has already sent.
+    /// Notes that a hint was stored. If this node has already sent its marker, it can no longer confirm the round.
     func noteHintStored() { self.hintsMet &+= 1 }
 
     func checkInvariants() throws(InvariantViolation) {

@@ -4,7 +4,7 @@ import GyreStorage
 
 /// Options for the garbage collection of tombstones and expired values.
 package struct DeletionOptions: Sendable {
-    /// In a larger cluster, the pause between rounds without a backlog is half a `retryInterval` per member.
+    /// With more members than this, rounds without a backlog are half a `retryInterval` per member apart.
     static let unspacedMembersMax = 5
     /// The maximum number of records whose siblings one owner joins after a round. The others wait for a later round.
     static let joinsMax = 64
@@ -36,7 +36,7 @@ package struct DeletionOptions: Sendable {
 /// A tombstone as its node listed it.
 typealias ListedTombstone = (name: ObjectName, digest: RecordDigest?)
 
-/// A record that its node offers to a round.
+/// A local record that a round of `TombstoneCollector` may collect.
 struct RoundEntry {
     let name: ObjectName
     let digest: RecordDigest
@@ -75,7 +75,7 @@ struct TombstonePart {
         /// Waiting for the operations that were in flight when the leader had all lists. A second pass then waits for
         /// the storage requests that they left.
         case ending([UInt64], isSecond: Bool)
-        /// This node has sent its marker and is waiting for the other members' markers.
+        /// This node has sent its marker (see `TombstoneCollector`) and is waiting for the other members' markers.
         case marked
         /// Waiting for the disk to store the records that arrived before the markers.
         case settling([UInt64])

@@ -9,10 +9,10 @@ struct JournalLag: Hashable {
     let name: ObjectName
 }
 
-/// The journals of which owners have missed entries. Pure value.
+/// The queues of catch-ups. A catch-up sends an owner the journal entries that it has missed.
 ///
-/// A hint would store the whole journal with every write, so only the key is remembered, in memory. `MissedWrites`
-/// covers an overflow and a restart.
+/// A hint would store the whole journal with every write, so only the key is remembered, in memory. If the queues
+/// overflow or the node restarts, `MissedWrites` repairs the owner instead.
 struct CatchUps {
     private struct Queue {
         let node: NodeID
@@ -91,8 +91,7 @@ struct CatchUps {
 
     mutating func removeEmptyQueues() { self.queues.removeAll { $0.entries.isEmpty } }
 
-    /// For each owner, the number of journals that it is behind on, and for how long. An owner can appear several
-    /// times.
+    /// Returns how many journals each owner is behind on, and for how long. An owner can appear several times.
     func backlogs(at now: Instant) -> [(node: NodeID, count: Int, age: TimeSpan)] {
         var backlogs: [(node: NodeID, count: Int, age: TimeSpan)] = []
         for queue in self.queues {

@@ -9,7 +9,7 @@ import NIOCore
 protocol HandoffHost: NodeContext, ~Copyable {
     /// A number that changes whenever the ring's state changes.
     var ringGeneration: UInt64 { get }
-    /// Whether comparisons must pause in favor of clients.
+    /// Whether anti-entropy exchanges must pause in favor of clients.
     var mustYield: Bool { get }
 
     /// The owners of a key. While the ring changes, these are the owners in both rings.
@@ -31,11 +31,12 @@ protocol HandoffHost: NodeContext, ~Copyable {
 
 /// Remembers the writes that owners have missed, and delivers them (docs/internals/repair.md#hinted-handoff).
 ///
-/// A missed write becomes a hint, a catch-up if it belongs to a journal, or a comparison if neither is possible.
+/// A missed write becomes a hint, or an entry in `CatchUps` if it belongs to a journal. If neither is possible, its
+/// partition is compared with the owner later.
 ///
 /// A hint is durable before it counts toward a quorum. It is delivered to its target, or to the current owners if the
-/// target no longer owns the key, and is dropped only after they have it on disk (INV 10). At the limit, new hints are
-/// refused and no old ones are dropped.
+/// target no longer owns the key, and is dropped only after they have it on disk (INV 10). When the space for hints is
+/// full, new hints are refused and no old ones are dropped.
 final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     /// The nodes for which hints are stored, sorted.
     private var targets: [HintTarget]
@@ -318,7 +319,8 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         return self.catchUps.beginTransfer(lag, put: put)
     }
 
-    /// A catch-up is a write that changes nothing. The owner reports that it is behind, and then receives what it lacks.
+    /// Begins the catch-ups that are due. Each is a write that changes nothing, which makes the owner report that it is
+    /// behind. The owner then receives the entries that it lacks.
     private func continueCatchUps(_ host: inout Host) {
         self.catchUps.retainTransfers { host.isInFlight($0) }
         if self.catchUps.hasBegun { self.catchUps.retainBegun(host.sequencesOfPuts(from: self.catchUps.client)) }
@@ -329,7 +331,8 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         self.catchUps.removeEmptyQueues()
     }
 
-    /// What other nodes lack, for the status report. Each journal that has yet to be sent counts as one hint.
+    /// Returns each node's backlog of hints for the status report. A journal that has yet to be sent counts as one
+    /// hint.
     func backlogs(_ hints: [HintBacklog], _ host: borrowing Host) -> [StatusReport.Backlog] {
         let wall = host.now.wall.milliseconds
         var backlogs = hints.map { stored in
@@ -394,7 +397,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
             let owners = host.ring.owners(of: partition)
             var isSettled = false
             if !owners.contains(node) {
-                // While the ring changes, the node may be about to gain the partition.
+                // `node` is not an owner, but during a ring change it may be about to become one.
                 isSettled = host.otherRing == nil
             } else if !owners.contains(host.me) {
                 isSettled = owners.count == 1 || self.delegateComparison(of: partition, with: node, &host)

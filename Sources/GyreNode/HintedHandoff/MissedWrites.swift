@@ -3,9 +3,9 @@ import GyreMessages
 package import NIOCore
 
 /// The partitions in which other owners have missed writes that no hint covers
-/// (docs/internals/repair.md#writes-that-no-hint-covers). Pure value.
+/// (docs/internals/repair.md#writes-that-no-hint-covers).
 ///
-/// A partition stays here until a comparison has succeeded that began after the last missed write.
+/// A partition stays here until a comparison that began after the last missed write has succeeded.
 package struct MissedWrites: Sendable {
     private struct Target {
         let node: NodeID

@@ -46,7 +46,7 @@ struct LockGrantTable {
     /// The transaction that holds the lock on an object, if any.
     func holder(of name: ObjectName) -> Participation? { self.lines[name]?.first?.part }
 
-    /// Whether this grant is the one that locks the object.
+    /// Whether the request `tag` of `holder` holds the lock on the object.
     func isGranted(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Bool {
         self.lines[name]?.first.map { $0.tag == tag && $0.holder == holder } ?? false
     }

@@ -48,8 +48,8 @@ extension Node {
         }
     }
 
-    /// Whether this node may grant a lock. Its disk must not be stalled, and any grants that it forgot in a restart
-    /// must have expired. Strict keys need not wait for that expiry.
+    /// Whether this node may grant a lock. Its disk must not be stalled. Unless the key is strict, any grants that the
+    /// node forgot in a restart must also have expired.
     mutating func mayGrantLock(for name: ObjectName) -> Bool {
         !self.isStalled && (self.now.instant >= self.locks.from || self.usesBallots(in: name.bucket))
     }

@@ -113,7 +113,7 @@ struct LockOperation {
     var owners: [NodeID] = []
     /// The ring generation in which the owners were chosen.
     var generation: UInt64 = 0
-    /// Whether the chosen owners are fewer than a lock quorum, because all others have been declared dead.
+    /// Whether the lock has fewer owners than its quorum requires, because all others were declared dead.
     var isLockedByFew = false
     var path = Path.undecided
     /// The replicas that are read, and their answers.
@@ -243,7 +243,7 @@ extension LockOperation {
         }
     }
 
-    /// The failure to report if the answers so far fall short of R or PR.
+    /// The failure to report if fewer replicas have answered than R or PR requires.
     var shortage: Failure? { self.replicas.shortage(of: self.needs) }
 
     private var ownerTimeout: TimeSpan {

@@ -18,19 +18,20 @@ enum LockPurpose {
     case write(PutRequest)
     /// A get of a strict key. `digests` are those that the owners reported before the lock was taken.
     case strictGet(digests: [ReplicaDigest])
-    /// A read under the locks of a transaction. With `defersValidation`, it reads only one holder, and the others
-    /// compare their records at the commit.
+    /// A read under the locks of a transaction. With `defersValidation`, only one of the locking owners is read, and
+    /// the others compare their records at the commit.
     case transactionRead(Coordination, defersValidation: Bool, expectsWrite: Bool)
-    /// Deletes a key that has existed since before the moment of a flush.
+    /// Deletes a key for a flush, if the key predates the flush's cutoff.
     case clear(Moment)
     /// Joins the siblings of a record that all owners agreed on in a tombstone round, if it is unchanged.
     case mergeSiblings(RecordDigest)
-    /// Finds a record of a strict key that a majority has accepted, with at least the ballot of this copy.
+    /// Reads a strict key to find a record that a majority has accepted, with at least the given record's ballot (see
+    /// `Verifications`).
     case verify(ByteBuffer)
     /// Closes the open promises of a strict key. The locked read alone does that, so nothing is written.
     case closePromises
 
-    /// The put of a `write`.
+    /// The put request if the purpose is `write`; otherwise nil.
     var put: PutRequest? { if case .write(let put) = self { put } else { nil } }
 
     var isWrite: Bool { if case .write = self { true } else { false } }
@@ -132,7 +133,7 @@ extension Node {
         else { return self.endLock(index, nil) }
         var put = PutRequest(
             id: self.locks[index].id, name: name, seen: .given(siblings.context), value: value, metadata: metadata)
-        // The earliest timestamp, because no client has modified the key.
+        // Use the earliest timestamp, because joining siblings is not a client's change of the key.
         put.time = .zero
         self.writeLocked(index, .put(put), self.locks[index].target)
     }

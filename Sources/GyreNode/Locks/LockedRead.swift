@@ -4,10 +4,10 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Collects and compares what the replicas of a locked key report, and decides what to fetch next. Pure value.
+/// Collects and compares what the replicas of a locked key report, and decides what to fetch next.
 ///
-/// The first reader returns its record, and the others return digests. A reader whose digest differs is asked for its
-/// record too.
+/// The replicas that are read are called readers. The first returns its record, and the others return digests. A reader
+/// whose digest differs is asked for its record too.
 struct LockedRead {
     enum Step: Equatable {
         /// Answers are outstanding.
@@ -104,7 +104,7 @@ struct LockedRead {
 
     // MARK: - The result
 
-    /// The failure to report if the answers so far fall short of R or PR.
+    /// The failure to report if fewer replicas have answered than R or PR requires.
     func shortage(of needs: (all: Int, primaries: Int)) -> Failure? {
         var all = 0
         var primaries = 0

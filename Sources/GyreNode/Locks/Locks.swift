@@ -263,8 +263,9 @@ extension Node {
         self.locks[index].strict?.hasProposed = true
         var put = request.asPut(limitedTo: read.record)
         put.proposal = WriteProposal(cluster: strict.cluster, ballot: ballot.second, isPlainSet: false)
-        // A write that came without a lock keeps its meaning. Its coordinator has the versions that were read. A
-        // restored value keeps its timestamp, even if it is written only when the key is absent.
+        // A put that the client sent without a lock is not rebased on the read, because its coordinator has the
+        // versions that were read. A restored value keeps its timestamp, even if it is written only when the key is
+        // absent.
         if case .write(let original) = self.locks[index].purpose, !original.ifAbsent || original.skipsClientLimits {
             return .put(put)
         }

@@ -49,8 +49,9 @@ extension Node {
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
         self.locks[index].owners.swapAt(0, localIndex)
-        // Without fallbacks, these two owners have every write that W owners have acknowledged. A journal still reads
-        // all owners: a sibling that a crash left on a third owner would force each write to send it the whole journal.
+        // Without fallbacks, these two owners have every write that W owners have acknowledged. A journal is still read
+        // from all owners. Otherwise a sibling that a crash left on a third owner would force each write to send that
+        // owner the whole journal.
         if self.locks[index].readOptions.after ?? .start == .start, self.locks[index].needs.all <= 2,
             !self.locks[index].isLockedByFew,
             self.ring.members.count <= self.quorum.replicas
@@ -169,7 +170,8 @@ extension Node {
         }
         let name = self.locks[index].name
         let readOptions = self.locks[index].readOptions
-        // A holder that a tail cannot repair could not prepare later tails either, so it needs the whole record.
+        // An owner that the journal's tail cannot repair could not prepare later tails either, so it needs the whole
+        // record.
         let canRepair =
             transaction == nil || self.locks[index].strict != nil || readOptions.headOnly || readOptions.after == nil
             || !Siblings.isTail(record)
@@ -184,14 +186,15 @@ extension Node {
         }
         if self.locks[index].strict != nil {
             guard self.isConfirmed(index, record, stale: stale) else { return }
-            // The lock may have ended before the expiry. A transaction would notice that at its commit.
+            // Read again if a value expired during the read, because the lock may have ended before that expiry. A
+            // transaction checks its locks at the commit instead.
             if transaction == nil, let readAt = self.locks[index].strict?.readAt,
                 Self.expires(record, after: readAt, by: self.now.wall)
             {
                 self.locks[index].strict?.readAt = self.now.wall
                 return self.readLocked(index)
             }
-            // The promises protect the write, so the time that the read took need not count against it.
+            // Restart the lease. The owners' promises protect the write, so the read's duration need not count.
             self.beginLease(index)
         }
         if case .verify(let copy) = self.locks[index].purpose {
@@ -203,8 +206,9 @@ extension Node {
         self.locks[index].read = (record, self.now.wall)
         if case .found(let shown) = response { self.locks[index].latest = Siblings.latestTime(of: shown) }
         self.locks[index].stale = stale.map(\.node)
-        // Repair now, or a journal's next entry could overtake the last one, which another node may still be sending.
-        // Also, a write without a ballot supersedes a pinned version only if its coordinator has that version.
+        // Repair now, or a journal's next entry could overtake the previous one, which another node may still be
+        // sending. Also, a write without a ballot supersedes a version that a ballot has pinned only if its coordinator
+        // has that version.
         if !stale.isEmpty,
             transaction != nil || Siblings.isTail(record)
                 || self.locks[index].strict == nil && Siblings.hasBallots(record)

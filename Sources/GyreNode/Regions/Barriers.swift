@@ -14,7 +14,8 @@ final class Barrier {
     var view: UInt64 = 0
     var askAt = Instant.start
     var waiting: [NodeID] = []
-    /// The second flush delivers the writes of nodes that had not yet seen the result of the first.
+    /// The number of rounds of `Flush` that remain. The second delivers the writes of nodes that had not yet seen the
+    /// result of the first.
     var flushesLeft = 2
 
     init(_ target: ReplyTarget, homes: [BucketRecord], until deadline: Instant) {
@@ -29,8 +30,8 @@ final class Flush {
     let asker: NodeID
     let tag: UInt64
     var askedAt: Instant
-    /// The writes in flight that the flush waits for; nil once they have ended and the log's end position has been
-    /// requested.
+    /// The writes in flight that the flush waits for; nil once they have ended and the end position of the change log
+    /// has been requested.
     var tags: [UInt64]?
     var end: UInt64?
     /// Whether the other owners have received the copies that this node owed them when those writes ended.
@@ -44,8 +45,8 @@ final class Flush {
     }
 }
 
-/// Barriers, and the moves of home regions, which use them. Under load the replication lag never reaches zero, but a
-/// barrier still completes.
+/// Barriers, and their use to move a bucket's home (the only region that may write it). Under load the replication lag
+/// never reaches zero, but a barrier still completes.
 extension Node {
     mutating func beginBarrier(_ target: ReplyTarget, homes: [BucketRecord] = [], until deadline: Instant) {
         if self.regions.staged.records.isEmpty { return self.answer(target, .inquired(ByteBuffer())) }
@@ -155,8 +156,8 @@ extension Node {
 
     /// Runs a barrier for the buckets whose home is this region, unless all are already confirmed.
     ///
-    /// A first or forced home takes effect at once, while other regions may still be writing. Only a barrier shows that
-    /// they have stopped, and that this region may seal their list elements.
+    /// A bucket's first home, or a forced one, takes effect at once, while other regions may still be writing. Only a
+    /// barrier shows that they have stopped, so that this region may move their list elements into segments.
     private mutating func confirmHomes() {
         let state = self.regions
         guard self.isLinked, state.barriers.allSatisfy(\.homes.isEmpty) else { return }
@@ -167,7 +168,7 @@ extension Node {
         self.beginBarrier(.nobody, homes: homes, until: self.now.instant.advanced(by: .seconds(60)))
     }
 
-    /// Why a bucket cannot be written in this region; nil if it can.
+    /// Returns the reason why a bucket cannot be written in this region, or nil if it can.
     package mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
         guard let home = self.buckets.table.properties(of: bucket)?.home else { return nil }
         // A removed region refuses writes even as the home, because the other regions may have chosen a new home.

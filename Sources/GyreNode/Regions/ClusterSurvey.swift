@@ -4,10 +4,10 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
-/// Reads the local cluster for the conflict check before a first link.
+/// Reads the local cluster for the conflict check before a first link to another region.
 ///
-/// It first reads the restore notes, and determines whether the cluster is empty or has a large collection. It then
-/// lists pages of keys on request.
+/// It first reads the `RestoreNote`s, which name the sources of restored backups, and determines whether the cluster is
+/// empty or has a large collection. It then lists pages of keys on request.
 final class ClusterSurvey {
     /// One page of the listing of all buckets.
     struct KeyPage {
@@ -30,7 +30,7 @@ final class ClusterSurvey {
     /// Why the cluster could not be read completely.
     private(set) var failure: String?
     private(set) var restoredFrom: Set<NodeID> = []
-    /// The inventory that the other node has received.
+    /// The `LinkInventory` that was sent to the node that requested the link.
     var sentInventory: LinkInventory?
     /// A collection that the link would make read-only.
     private(set) var largeCollection: ObjectName?
@@ -114,7 +114,8 @@ final class ClusterSurvey {
             self.nextNotes = page.next
             return
         }
-        // These keys cannot conflict: pages of notes may have siblings, and scripts with the same hash are equal.
+        // Omit keys that cannot conflict: the pages of restore notes may have siblings, and scripts with the same hash
+        // are equal.
         let keys = names.filter { !RestoreNote.isPage($0) && $0.bucket != ScriptKeys.bucket }
         if self.isListingKeys {
             self.keys = KeyPage(names: keys, next: page.next)

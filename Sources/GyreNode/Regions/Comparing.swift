@@ -34,14 +34,15 @@ struct RegionComparison {
     /// When the periodic rounds continue, and with which partition.
     var roundAt = Instant.start
     var roundPartition = 0
-    /// When a record was first abandoned, or when the last incomplete pass ended; nil after a complete pass.
+    /// When a record was first given up as undeliverable, or when the last incomplete pass ended; nil after a complete
+    /// pass.
     var gaveUpAt: Instant?
     /// The number of incomplete passes in a row.
     var incompletePasses = 0
 
     /// Whether a pass may begin. While records keep failing, the pause doubles from 5 s to a minute unless a barrier waits.
     func mayBeginPass(at now: Instant, isAwaited: Bool) -> Bool {
-        // Let the epoch settle, because several members may report the same cause.
+        // Wait until `epoch` is stable, because several members may report the same lost write.
         guard now.since(self.epochChangedAt) > .milliseconds(1_200) else { return false }
         guard let gaveUpAt = self.gaveUpAt else { return true }
         let seconds: Int64 = isAwaited ? 5 : min(60, 5 << Int64(min(self.incompletePasses, 4)))
@@ -52,7 +53,7 @@ struct RegionComparison {
 /// Comparisons between regions, which find the writes that no change log delivers. A node only pushes the records that
 /// differ, in the same way as those from its log. The other region does the same.
 extension Node {
-    /// Changes whenever another region may lack a write that no log will send.
+    /// A hash that changes whenever another region may lack a write that no change log will send.
     var comparisonEpoch: UInt64 {
         // A third region that was removed or lost a node may have sent a write to only some regions.
         let lost = self.regions.table.records.reduce(0) { $0 + $1.banned.count + ($1.isRemoved ? 1 : 0) }
@@ -66,10 +67,10 @@ extension Node {
         self.regions.losses = max(self.regions.losses &+ 1, self.now.wall.milliseconds)
     }
 
-    /// Abandons a shipment. Barriers, removals and the lag treat the link as behind until a later pass is complete.
+    /// Abandons a shipment. Barriers, region removals and the reported lag treat the link as behind until a later pass
+    /// is complete.
     ///
-    /// The note that a comparison is due reaches the disk in the same write as the log position that passes the
-    /// shipment.
+    /// One disk write stores both that a comparison is due and the log position after the shipment.
     mutating func leaveToComparison(_ shipment: Shipment, for remote: RemoteRegion) {
         let changedAt = (shipment.ticket.page?.time ?? self.now.wall).milliseconds
         remote.comparison.since = min(remote.comparison.since ?? changedAt, changedAt)

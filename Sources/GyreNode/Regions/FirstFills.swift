@@ -1,9 +1,10 @@
 import GyreBase
 import GyreMessages
 
-/// The first fills of the local region, one for each link. A link without an entry counts as filled.
+/// The progress of the local region's first fills. A *first fill* receives the keys that another region had when it was
+/// linked. A link without an entry counts as filled.
 ///
-/// The stages are not part of the table of regions, which is sent to other regions before their format is known.
+/// The progress is not part of the table of regions, which is sent to other regions before their format is known.
 struct FirstFills {
     /// Sorted by source.
     private(set) var entries: [FirstFill] = []
@@ -65,7 +66,7 @@ extension Node {
         self.keepRegions()
     }
 
-    /// The fills that may be stored and sent.
+    /// The fills to store and send; empty until this node has adopted a format that supports them.
     var writableFills: [FirstFill] { self.hasAdopted(.regionReplay) ? self.regions.fills.entries : [] }
 
     mutating func tellFills(to member: NodeID) {

@@ -11,11 +11,12 @@ package final class Arrival {
     let records: [NamedRecord]
     /// For each index in the batch, the change to report to clients when its merge ends.
     var changes: [Int: Change] = [:]
-    /// The indexes of the records that must not be replayed; nil if the sender allows no replay at all.
+    /// The indexes of the records that must be merged as they are, without a replay (`Replaying.swift`); nil if the
+    /// sender allows no replay at all.
     var exactPlaces: Set<UInt64>?
     /// The indexes of the records whose merge may have left siblings that are worth joining.
     var placesToJoin: Set<Int> = []
-    /// The tails among the unmerged records that depend on writes which this region does not have.
+    /// The journal tails in `unmerged` that depend on writes which this region does not have.
     var gaps: [JournalGap] = []
     /// The records that the sender has to send again.
     package fileprivate(set) var unmerged: [Unmerged] = []
@@ -36,7 +37,7 @@ package final class Arrival {
     }
 }
 
-/// What other regions have sent to this node (docs/internals/regions.md).
+/// The records that other regions have sent to this node and that are not merged yet (docs/internals/regions.md).
 ///
 /// Until `endMerge`, a record is in exactly one of three states: queued, waiting for its segments, or being merged.
 package struct Inbox {

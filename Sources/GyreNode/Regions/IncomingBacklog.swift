@@ -1,7 +1,8 @@
 import GyreBase
 import GyreMessages
 
-/// What the nodes of another region still have to send to the local region, according to their latest reports.
+/// The backlog that the nodes of another region have yet to send to the local region, according to their latest
+/// reports.
 struct IncomingBacklog {
     private struct Report {
         let backlog: LinkBacklog

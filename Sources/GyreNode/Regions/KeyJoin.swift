@@ -2,7 +2,7 @@ package import GyreBase
 package import GyreMessages
 
 /// Finds keys that exist in both of two clusters, by a merge join of their listings. It keeps at most one page of each
-/// listing. Pure value.
+/// listing.
 package struct KeyJoin: Sendable {
     /// One of the two clusters.
     package enum Side: Sendable {
@@ -40,7 +40,7 @@ package struct KeyJoin: Sendable {
         return Request(side: self.local.names.isEmpty ? .local : .remote, from: max(local, remote))
     }
 
-    /// Takes the answer to `request`. Returns false if the page cannot be that answer.
+    /// Adds the page that answers `request`. Returns false if the page is not a valid answer.
     package mutating func add(_ names: [ObjectName], next: ListPosition?, from side: Side) -> Bool {
         guard let request = self.request, request.side == side, next.map({ $0 > request.from }) ?? true,
             zip(names, names.dropFirst()).allSatisfy({ $0 < $1 })

@@ -1,5 +1,4 @@
 /// A step in linking or removing a region, for the audit log. It omits the reason, because a reason can contain keys.
-/// Pure value.
 package struct LinkChange: Hashable, Sendable {
     /// What has happened.
     package enum Kind: Hashable, Sendable {

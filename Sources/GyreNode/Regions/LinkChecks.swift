@@ -8,7 +8,7 @@ final class Invitation {
     static let unattendedMost = TimeSpan.seconds(10)
 
     let change: RegionChange
-    /// Nil between two requests of a long check.
+    /// The client that waits for the result; nil between two requests of a long check.
     var target: ReplyTarget?
     var deadline: Instant
     /// The connection over which the clusters are compared.
@@ -28,8 +28,9 @@ final class Invitation {
 
 /// The check for conflicts before two clusters are linked for the first time (docs/internals/regions.md).
 ///
-/// The invited node answers the first hello with its inventory and with pages of its keys. The inviting node compares them with its own,
-/// and repeats its hello if the link may be made.
+/// The inviting node is the one that received `gyre region add`. The invited node answers its first `LinkHello` with a
+/// `LinkInventory` and with pages of keys. The inviting node compares them with its own, and repeats its hello if the
+/// link may be made.
 extension Node {
     /// The maximum number of concurrent checks on an invited node.
     private static let surveysMax = 4
@@ -54,7 +55,8 @@ extension Node {
 
     // MARK: - The invited node
 
-    /// Returns true if the inviting node has checked the present inventory. Otherwise this begins the check, or refuses the link.
+    /// Returns true if the inviting node has checked the current `LinkInventory`. Otherwise begins the check, or
+    /// refuses the link.
     mutating func isChecked(_ connection: RemoteConnection) -> Bool {
         if let survey = connection.survey {
             if survey.sentInventory == self.inventory(survey) { return true }
@@ -84,7 +86,7 @@ extension Node {
         }
     }
 
-    /// Advances each survey, and sends its results or refuses the link. Called on every tick.
+    /// Advances each `ClusterSurvey`, and sends its results or refuses the link. Called on every tick.
     mutating func continueSurveys() {
         let connections = self.regions.connections.values.filter { $0.survey != nil }
         for connection in connections.sorted(by: { $0.number < $1.number }) {

@@ -2,7 +2,7 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// Decides whether two clusters may be linked for the first time. Pure value.
+/// Decides whether two clusters may be linked for the first time.
 struct LinkConflicts {
     /// One of the two clusters.
     struct Party {
@@ -15,7 +15,7 @@ struct LinkConflicts {
     let local: Party
     let remote: Party
 
-    /// Why the clusters must not be linked even with `--merge`; nil if nothing forbids it.
+    /// The reason why the clusters must not be linked even with `--merge`; nil if there is none.
     var refusal: String? {
         if !Set(self.local.inventory.nodes).isDisjoint(with: self.remote.inventory.nodes) {
             return
@@ -31,8 +31,8 @@ struct LinkConflicts {
         !Set(self.local.inventory.restoredFrom).isDisjoint(with: self.remote.inventory.restoredFrom)
     }
 
-    /// Why the link is refused, given the keys that exist in both clusters; nil if nothing collides or `--merge` allows
-    /// it.
+    /// Returns the reason to refuse the link, given the keys that exist in both clusters. Returns nil if nothing
+    /// collides or `--merge` allows it.
     func objection(toCommonKeys keys: [ObjectName], isMerging: Bool) -> String? {
         if self.haveCommonSource, !keys.isEmpty {
             return
@@ -63,7 +63,8 @@ struct LinkConflicts {
             + (keys.isEmpty ? "" : ". A deleted or expired key counts until its tombstone is garbage-collected")
     }
 
-    /// A restore writes old values as new writes, which would then compete with the writes made since the backup.
+    /// Refuses to link a restored cluster with the source of its backup. A restore writes old values as new writes,
+    /// which would compete with the writes made since the backup.
     private static func restoreRefusal(_ restored: Party, _ source: Party) -> String? {
         guard !Set(restored.inventory.restoredFrom).isDisjoint(with: source.inventory.nodes) else { return nil }
         return
@@ -72,7 +73,8 @@ struct LinkConflicts {
             + "and the link will copy all keys to it"
     }
 
-    /// The removal of a user is a record too. It would cross the link and remove the other cluster's user of that name.
+    /// Refuses the link if both clusters have a user of the same name. Removed users count too, because the removal
+    /// would cross the link and remove the other cluster's user.
     private var userRefusal: String? {
         let local = self.local.inventory
         let remote = self.remote.inventory

@@ -35,7 +35,7 @@ extension Node {
     /// Whether this node runs with `--region-links off`.
     package var hasLinksOff: Bool { self.membership.me.hasLinksOff }
 
-    /// Why this node neither opens nor accepts links now; nil if it does.
+    /// The reason why this node neither opens nor accepts links now; nil if there is none.
     var linkObstacle: String? {
         let name = self.membership.me.name
         if let cause = self.regions.removal {
@@ -90,8 +90,8 @@ extension Node {
         if running.allSatisfy(\.hasLinksOff), running.count >= min(2, members.count) { self.unlinkOwnRegion(.linksOff) }
     }
 
-    /// Marks this region's own record as removed, which reaches its present and future members. The other regions'
-    /// records are not marked, because a region that has not heard of the removal would believe such a mark.
+    /// Marks this region's own record as removed, which its present and future members then learn. The other regions'
+    /// records are not marked, because a region that has not heard of this removal would then treat them as removed.
     mutating func unlinkOwnRegion(_ cause: RemovalCause) {
         guard var own = self.regions.own else { return }
         // Members that run an older version cannot decode the other causes.

@@ -22,9 +22,11 @@ package final class Ticket {
     fileprivate init(page: PageStart) { self.page = page }
 }
 
-/// What one node has to send to one region (docs/internals/regions.md).
+/// The records that one node has yet to send to one region, each represented by a `Shipment`
+/// (docs/internals/regions.md).
 ///
-/// Until `finish`, a shipment is in exactly one of four states: ready, postponed, being read, or in flight in a `Batch`.
+/// Until `finish`, a shipment is in exactly one of four states: ready, postponed, being read, or in flight in a
+/// `Batch`.
 package struct Outbox {
     private struct Postponed {
         let shipment: Shipment
@@ -104,7 +106,7 @@ package struct Outbox {
 
     private var firstOpenPage: Ticket.PageStart? { self.pages.first { $0.openShipments > 0 }?.page }
 
-    /// Renews the allowance, and makes the postponed shipments that are due ready again.
+    /// Resets `allowance`, and moves the postponed shipments that are due back to `ready`.
     package mutating func tick(at now: Instant) {
         self.allowance = Self.readyMax
         self.pages.removeAll { $0.openShipments == 0 }
@@ -266,12 +268,12 @@ package struct Outbox {
 
     // MARK: - Record sizes and journals
 
-    /// A record of this size was read.
+    /// Updates the expected record size after a record was read.
     package mutating func noteRecord(bytes: Int) {
         self.expectedRecordBytes = max(bytes, self.expectedRecordBytes - self.expectedRecordBytes / 16)
     }
 
-    /// A record of this size is about to be read.
+    /// Raises the expected record size before a record of this size is read.
     mutating func expectRecord(bytes: Int) { self.expectedRecordBytes = max(bytes, self.expectedRecordBytes) }
 
     /// How much of a journal was sent, as far as the outbox remembers.

@@ -105,7 +105,7 @@ extension Node {
         self.onLocalWrite(tag, .updated(record, digest, context: VersionVector(), change: nil))
     }
 
-    /// Handles the response to the put of a received record, or to the get of a segment or a shipment check.
+    /// Handles the response to the put of a received record, or to the get for a segment or a `ShipmentCheck`.
     mutating func onInboxAnswer(_ tag: UInt64, _ place: Int, _ response: ClientResponse) {
         if let check = self.regions.checks.removeValue(forKey: tag) { return self.onChecked(check, response) }
         let hasFailed = if case .failed = response { true } else { false }

@@ -4,7 +4,7 @@ import GyreStorage
 import NIOCore
 
 /// Detects nodes of other regions that run on copies of disks (docs/internals/regions.md). A copy has the IDs of its
-/// original, so only its incarnation and its dot ceiling tell them apart.
+/// original, so only its incarnation and its dot ceiling (the end of its leased dots) tell them apart.
 extension Node {
     /// Why a node of a linked region is refused, and whether its whole region must unlink itself.
     struct CopyObjection {
@@ -12,7 +12,7 @@ extension Node {
         var cause: RemovalCause?
     }
 
-    /// The maximum number of rival processes that are remembered for one connection.
+    /// The maximum number of other processes with the same node ID that are remembered for one connection.
     private static let rivalsMax = 8
 
     /// Stores the current incarnation. This must precede its first dot lease, or a crash could hide that the disk was
@@ -22,8 +22,8 @@ extension Node {
         self.store(.keep(self.diskTag(.region(.isIncarnationStored)), document: .regions, document.fieldBytes))
     }
 
-    /// Why the sender of `hello` is refused as a possible copy. Nil if it is the only process of its node, and its disk
-    /// has everything that the node has reported before.
+    /// Returns the reason to refuse the sender of `hello` as a possible copy. Returns nil if it is the only process of
+    /// its node, and its disk has everything that the node has reported before.
     mutating func copyObjection(to hello: LinkHello) -> CopyObjection? {
         guard let remote = self.regions[hello.region] else { return nil }
         let incarnation = hello.incarnations.last?.number ?? 0
@@ -34,7 +34,8 @@ extension Node {
             known.isAhead(of: hello.incarnations)
         else { return nil }
         let disk = "the disk of \(known.member.name) in region \(remote.record.region) was restored from an older copy"
-        // If another node has stayed connected since the lost state was reported, the whole region was not restored.
+        // If another node of that region has stayed connected since this state was reported, only the sender was
+        // restored.
         let reportedAt = remote.pingedAt[hello.node]
         let isAlone = remote.connections.contains { open in reportedAt.map { open.openedAt < $0 } ?? false }
         let objection =
@@ -46,7 +47,7 @@ extension Node {
         return objection
     }
 
-    /// Refuses a second process of a node that is already connected.
+    /// Refuses a second process (the rival) of a node that is already connected.
     ///
     /// The rival is a copy if the connected process has answered a ping that was sent after the rival's first hello,
     /// because both then ran at the same time. If the node has merely restarted, the old connection falls silent and is

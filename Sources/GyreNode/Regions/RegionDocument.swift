@@ -45,7 +45,7 @@ struct RegionNote: Field, Equatable {
     /// The other region has all changes in the log before this epoch and position.
     var epoch: UInt64 = 0
     var position: UInt64 = 0
-    /// The comparison epoch in which all partitions were last compared; 0 if a record has been abandoned since.
+    /// The `Node.comparisonEpoch` in which all partitions were last compared; 0 if a record has been abandoned since.
     var compared: UInt64 = 0
     /// The time, in milliseconds, of the oldest change that the other region may lack.
     var oldest: UInt64?
@@ -67,7 +67,7 @@ struct RegionNote: Field, Equatable {
     }
 }
 
-/// The document `regions`. Pure value.
+/// The contents of the stored document `regions`, which describes this node's links.
 struct RegionDocument: Field, Equatable {
     static let incarnationsMax = 32
 
@@ -78,7 +78,7 @@ struct RegionDocument: Field, Equatable {
     /// How much longer the log is kept for feed readers, in 24ths of `RegionOptions.watchSpan`.
     var watchedFor: UInt64 = 0
     var notes: [RegionNote] = []
-    /// Since `FormatVersion.regionReplay`, and omitted if empty.
+    /// Stored since `FormatVersion.regionReplay`, and omitted if empty.
     var fills: [FirstFill] = []
 
     func encode(into writer: inout ByteWriter) {

@@ -12,7 +12,7 @@ package struct RegionOptions: Sendable {
     package var logBytesMax: UInt64 = 256 << 20
     /// How long the log is kept for the change feed after a reader's last request.
     package var watchSpan = TimeSpan.seconds(86_400)
-    /// Repeated whole transfers of collections of this size or more are paced.
+    /// Repeated whole transfers of collections of this size or more are rate-limited (`WholeTransferPace`).
     package var pacedBytes = 64 << 10
     /// How many records may wait for another attempt to send them to one region.
     package var postponedMax = 16_384
@@ -45,7 +45,8 @@ package enum LinkEffect: Sendable {
     case send(UInt64, PeerMessage)
     /// Closes the connection after all earlier messages have been sent.
     case close(UInt64)
-    /// The check before a first link on this connection waits for `Node.noteLargeCollection`.
+    /// Asks the shell to look for a large collection before a first link. It must answer with
+    /// `Node.noteLargeCollection`.
     case findLargeCollection(UInt64)
     /// Asks the executor to replay a journal. It must always answer with `LinkInput.replayed` and this tag.
     case replay(UInt64, ReplayRequest)
@@ -63,14 +64,14 @@ final class RemoteConnection {
     var answeredPing = Instant.start
     /// When each other process of the same node first tried to connect, by incarnation.
     var rivals: [UInt64: Instant] = [:]
-    /// Set while the connection carries the check before a first link.
+    /// The state of the conflict check before a first link; nil unless this connection carries such a check.
     var survey: ClusterSurvey?
     /// The region that has asked for a first link over this connection, until the request has an outcome.
     var requestingRegion: String?
     /// The remote node's hello; nil until both nodes have accepted each other.
     var hello: LinkHello?
     var view: RegionView?
-    /// The remote node's cluster time, as an origin of `ClusterClock`; nil before its first pong.
+    /// The remote node's cluster time, as the offset that `ClusterClock.origin` computes; nil before its first pong.
     var clockOrigin: Int64?
     /// The records that have been read but not sent. `sent` has the unacknowledged batches, by tag.
     var batch = Batch()
@@ -105,8 +106,8 @@ final class RemoteRegion {
     var comparison = RegionComparison()
     var incoming = IncomingBacklog()
     var figures: LinkFigures
-    /// The earliest time that any connected node of the region reported, as an origin of `ClusterClock`. It is kept during an
-    /// outage, and is nil until the region has answered once since this node started.
+    /// The earliest time that any connected node of the region reported, as the offset that `ClusterClock.origin`
+    /// computes. It is kept during an outage, and is nil until the region has answered once since this node started.
     private(set) var clockOrigin: Int64?
     var outage: Outage?
     /// When each node of the region last reported its dot ceiling to this process.
@@ -198,8 +199,8 @@ final class RegionState {
     /// The shipment checks in flight, by the tag of their get.
     var checks: [UInt64: ShipmentCheck] = [:]
     var barriers: [Barrier] = []
-    /// The records of the buckets whose home is this region, and which a barrier of this node has shown all regions to
-    /// know.
+    /// The records of the buckets whose home is this region, once a barrier of this node has shown that all regions
+    /// know them.
     var confirmedHomes: Set<BucketRecord> = []
     var sealingTable: CachedSealingTable?
     var flushes: [Flush] = []

@@ -151,7 +151,7 @@ extension Node {
         if hasNews { self.keepRegions() }
     }
 
-    /// Writes the document if it has changed.
+    /// Writes the `RegionDocument` if it has changed.
     mutating func keepRegions() {
         let state = self.regions
         guard state.keeping == nil, !state.staged.records.isEmpty || self.changeLog.isInUse else { return }
@@ -214,7 +214,7 @@ extension Node {
     mutating func tellTable(to node: NodeID) {
         let records = self.regions.table.records
         guard !records.isEmpty else { return }
-        // A member must not see a new link without its first fill.
+        // Send `FirstFills` first, or a member would treat a new link as already filled.
         if self.regions.connection(to: node) == nil, !self.remoteNodes.contains(node) { self.tellFills(to: node) }
         self.tell(node, .table(region: self.regions.name, records))
     }

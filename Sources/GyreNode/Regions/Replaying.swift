@@ -26,7 +26,7 @@ struct PendingReplay {
     }
 }
 
-/// Decides which received journals the executor merges into the local journal
+/// Decides which received journals are *replayed*, which means that the executor merges them into the local journal
 /// (docs/internals/regions.md#replaying-journals).
 extension Node {
     /// The record, if it is a journal that may be replayed.
@@ -43,8 +43,8 @@ extension Node {
         return versions.contains { $0.metadata.isEnding || $0.collectionKind != nil && $0.bytesMissing == 0 }
     }
 
-    /// Whether a received record may be replayed. A bucket with a home needs no replay, because only one region writes
-    /// it.
+    /// Whether a received record may be replayed. A bucket with a home region needs no replay, because only that region
+    /// writes it.
     private mutating func allowsReplay(_ item: Inbox.Item) -> Bool {
         let bucket = item.record.name.bucket
         guard item.arrival.exactPlaces?.contains(UInt64(item.place)) == false else { return false }
@@ -68,7 +68,7 @@ extension Node {
     }
 
     private mutating func action(for replay: PendingReplay, local: Siblings) -> ReplayRequest.Action? {
-        // Without the connection, a round of garbage collection may no longer be waiting for this batch.
+        // Do not replay if the connection has closed, because tombstone collection may no longer wait for this batch.
         guard let region = self.regions.connections[replay.item.arrival.connection]?.hello?.region,
             let sender = self.regions[region], self.hasOtherWriter(local, than: sender), !self.draining
         else { return nil }

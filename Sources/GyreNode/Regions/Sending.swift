@@ -14,7 +14,7 @@ extension Node {
     private static let replayAttemptsMax = 8
     /// After this many failed attempts (about 20 s), a record is left to a comparison.
     private static let attemptsMax = 12
-    /// Replaces `attemptsMax` while the outbox is crowded. Each attempt goes to a different owner.
+    /// Replaces `attemptsMax` while `Outbox.isCrowded` is true. Each attempt goes to a different owner.
     private static let crowdedAttemptsMax = 3
     /// A collection counts as idle if nothing was added to it for this long.
     private static let idleMilliseconds: UInt64 = 10_000
@@ -30,7 +30,7 @@ extension Node {
         self.regions.hasWork = true
     }
 
-    /// Called at the end of a step that has set `hasWork`.
+    /// Reads and sends the records that are ready. Called at the end of a step that has set `hasWork`.
     mutating func workForRegions() {
         self.regions.hasWork = false
         for remote in self.regions.remotes where !remote.connections.isEmpty {
@@ -118,7 +118,7 @@ extension Node {
         case .record(let record):
             remote.outbox.noteRecord(bytes: record.readableBytes)
             if !self.beginCheck(of: record, shipment, for: remote) { self.ship(record, shipment, to: remote) }
-        // Either it was garbage-collected in all regions, or it has moved to new owners, which compare.
+        // The record was garbage-collected in all regions, or has moved to new owners, whose comparisons will send it.
         case .absent: remote.outbox.finish(shipment)
         case .corrupt:
             if shipment.ticket.page != nil { self.noteLoss() }
@@ -149,7 +149,7 @@ extension Node {
         return max(added, now) - min(added, now) >= Self.idleMilliseconds
     }
 
-    /// What to send of a stored record. Returns nil if the shipment has been postponed, or is being read again.
+    /// Returns the part of a stored record to send, or nil if the shipment has been postponed or is being read again.
     private mutating func part(
         of record: ByteBuffer, _ journal: Version?, for shipment: Shipment, to remote: RemoteRegion
     )
@@ -179,7 +179,8 @@ extension Node {
             return !hasJournal || self.maySendWhole(record.readableBytes, shipment, to: remote) ? record : nil
         }
         if journal.entries(after: after) != nil { return record }
-        // For a large journal, first send only the head. The answer tells how much the other region has.
+        // For a large journal, first send it without the missing entries. The answer tells how much the other region
+        // has.
         if mark.length >= self.options.regions.pacedBytes, !shipment.isMarkReported { return record }
         guard self.maySendWhole(mark.length, shipment, to: remote) else { return nil }
         shipment.after = nil

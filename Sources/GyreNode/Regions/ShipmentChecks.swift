@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// A shipment whose record is being read from a majority. It counts as a read of its outbox.
+/// A shipment whose record is being read from a majority. It counts as a pending read in its `Outbox`.
 struct ShipmentCheck {
     let shipment: Shipment
     let remote: RemoteRegion

@@ -14,7 +14,7 @@ package struct WholeTransferPace {
 
     private struct Transfer {
         let arrivesAt: Instant
-        /// Until then another transfer counts as repeated.
+        /// Until this time, another transfer of the key counts as repeated.
         let forgetAt: Instant
     }
 

@@ -71,9 +71,9 @@ extension Node {
 
     /// Whether this node, which has no ring, may form one with another node that has none either.
     ///
-    /// A node that lost its disk belongs to an existing ring, unless the loss happened during formation. A ring of new
-    /// nodes would wrongly treat its replicas as complete. A node that is configured not to form a cluster proposes no
-    /// ring, but joins a proposal that includes it.
+    /// A node that lost its disk belongs to an existing ring, unless the loss happened during formation. A newly formed
+    /// ring would wrongly treat that node's replicas as complete. A node that is configured not to form a cluster
+    /// proposes no ring, but joins a proposal that includes it.
     func mayForm(with theirs: RingState) -> Bool {
         if !self.identity.mayFound { return self.clusterID != nil && theirs.nextClusterID == self.clusterID }
         if !self.options.membership.formsCluster {

@@ -4,8 +4,8 @@ import GyreRing
 
 /// The rules of a ring change for partitions that have a removed owner (docs/internals/ring.md).
 ///
-/// A future owner that is removed before it has synced still displaces a previous owner. That node keeps the partition
-/// until the ring has no removed owner, and may be the only one that has an acknowledged write.
+/// A future owner that is removed before it has synced still displaces a previous owner. The displaced owner keeps the
+/// partition until the ring has no removed owner, and may be the only node that has an acknowledged write.
 extension Node {
     /// The members that are out of the ring but may still have to hand over data. The change needs them only if one of
     /// its participants was removed.

@@ -193,7 +193,7 @@ struct RingChangeState {
     var endAt: Instant?
     /// The ring version that each peer has last reported as in force on its current connection.
     var versions: [NodeID: UInt64] = [:]
-    /// The state for taking over from a dead node that has this node's name.
+    /// The state for replacing a dead node that has the same name as this node.
     var takeover = Takeover()
     /// After this node's removal, when each peer first confirmed the removal on its current connection.
     var witnesses: [NodeID: Instant] = [:]

@@ -35,8 +35,8 @@ extension Node {
             self.visit(.placeAsked)
             let place = self.place(of: old) ?? old
             self.withMembership { membership, _, out in membership.takePlace(place, into: &out) }
-            // Announce it now. A node that is next asked to leave, or that proposes a ring without the old node, must
-            // know who waits for the position.
+            // Announce this node's record now. A peer must know that this node waits for the ring position before that
+            // peer is asked to leave, or proposes a ring without the old node.
             for node in self.peers.connected { self.send(node, .membership(.state([self.membership.me]))) }
         }
         self.answer(target, .ring(self.ringReport()))
@@ -73,7 +73,7 @@ extension Node {
         return isUnique ? name : node.description
     }
 
-    /// The command that starts another node, for error messages.
+    /// The command line that starts another node, for error messages.
     private var start: String { Self.start(seed: self.membership.me) }
 
     private static func start(seed: MemberRecord) -> String {
@@ -107,7 +107,7 @@ extension Node {
             + ". To proceed anyway, run: gyre \(verb) \(argument) --force"
     }
 
-    /// Why the last owner cannot leave, even by force; nil if `node` is not the last.
+    /// Returns the error message if `node` is the last owner, which cannot leave even by force. Otherwise returns nil.
     private func noneLeft(without node: NodeID, _ owners: [RingMember]) -> String? {
         let isAlone = owners.allSatisfy { owner in
             owner.node == node || self.membership.record(of: owner.node)?.state == .leaving
@@ -116,7 +116,8 @@ extension Node {
         return "no other node would remain to take over its data. Start another node first: \(self.start)"
     }
 
-    /// Says that `node` is running, and either advises `gyre leave` or explains why that would be refused.
+    /// Returns an error message that says that `node` is running, and advises `gyre leave` or explains why that would
+    /// fail.
     private func stillRunning(_ node: NodeID, _ owners: [RingMember]) -> String {
         let name = self.nameOf(node)
         if self.membership.record(of: node)?.state != .leaving,
@@ -172,7 +173,8 @@ extension Node {
             guard let place = self.place(of: old) else {
                 return "\(self.nameOf(old)) does not own any partitions, so it cannot be replaced"
             }
-            // The first node is already gone or leaving, so abandoning its position would shrink the cluster.
+            // The node that this one already replaces is gone or leaving, so abandoning its position would shrink the
+            // cluster.
             if let first = self.baseOwners.first(where: { $0.place == self.membership.me.placeTaken }),
                 first.place != place, self.membership.record(of: first.node)?.state != .normal
             {

@@ -7,8 +7,8 @@ import NIOCore
 
 /// The current ring, and the protocol that changes it (docs/internals/ring.md).
 ///
-/// A node stores its acknowledgment before it announces it, so a crash never revokes one. A ring state comes into force
-/// only after it is on disk.
+/// A node stores its acknowledgment of a `RingStage` before it announces it, so a crash never revokes an
+/// acknowledgment. A ring state comes into force only after it is on disk.
 extension Node {
     /// The ring state that is in force, including any change in progress.
     package var ringState: RingState { self.ringChange.state }

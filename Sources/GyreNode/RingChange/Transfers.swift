@@ -46,7 +46,7 @@ extension Node {
             let partition = PartitionID(index: index)
             guard !base.members.isEmpty else { break }
             let before = base.owners(of: partition)
-            // When N changes, remaining owners compare too. A write that they missed may exist only on departing
+            // When N changes, the owners that stay compare too. A write that they missed may exist only on departing
             // owners.
             let gaining = next.owners(of: partition).filter { state.nextReplicas != nil || !before.contains($0) }
             gainedByAll += gaining.count
@@ -87,7 +87,8 @@ extension Node {
     func isPeerRebuilding(_ node: NodeID) -> Bool {
         guard let old = self.membership.record(of: node)?.replaces else { return false }
         if let record = self.membership.record(of: old) { return record.state != .removed }
-        // The old ID is removed when the rebuild ends. An ID without a member record cannot be, so check the ring.
+        // The old ID is marked as removed when the rebuild ends. That needs a member record, so without one, check the
+        // ring.
         return self.ringChange.state.base.contains { $0.node == old }
     }
 
@@ -307,8 +308,8 @@ extension Node {
         for node in self.peers.connected { self.send(node, .membership(.stateRequest([gone]))) }
     }
 
-    /// How long a witness must have known of the removal. Witnesses do not report when they have stored it, so this
-    /// allows enough time for their disks.
+    /// How long a witness (a peer that knows of this node's removal) must have known of it. Witnesses do not report
+    /// when they have stored the removal, so this allows enough time for their disks.
     private static let keepingTime = TimeSpan.seconds(1)
     /// The maximum time that a removed node delays its exit to wait for witnesses.
     private static let witnessTimeout = TimeSpan.seconds(60)
@@ -341,7 +342,7 @@ extension Node {
         return remaining.count(where: witnesses.contains) > remaining.count / 2
     }
 
-    /// A removed node exits once the other nodes have had time to store its removal.
+    /// Lets this removed node exit once the other nodes have had time to store its removal.
     mutating func endBanned() {
         guard let end = self.ringChange.endAt else {
             self.visit(.leaverRemoved)

@@ -68,7 +68,7 @@ extension Node {
         let dependsOnSetting = self.dependsOnStrictRedis(bucket)
         switch self.ballotUse(in: bucket) {
         case .always: return dependsOnSetting ? .needsStrictRedis : nil
-        // The next review turns the setting on.
+        // If `strict-redis` applies to the bucket, `keepLargeCollectionsStrict` will turn it on.
         case .whileAllNodesAreOwners: return dependsOnSetting ? nil : .readOnlyAfterJoin
         case .never: break
         }

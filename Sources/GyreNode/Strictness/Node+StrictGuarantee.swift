@@ -45,7 +45,7 @@ extension Node {
             || self.allowsFallbacks(in: bucket) && !self.hasOnlyOwners
     }
 
-    /// This node's part of the automatic repair; nil unless it is running.
+    /// This node's progress in the repair that makes buckets strict (`Switchover`); nil unless it is running.
     package var switchRepairCounts: RepairCounts? {
         guard let repair = self.strictness.switchover.round?.repair else { return nil }
         return self.repairs.counts(of: repair)
@@ -65,7 +65,7 @@ extension Node {
         }
     }
 
-    /// Why this node does not use ballots for a bucket.
+    /// Returns the reason why this node does not use ballots for a bucket.
     mutating func obstacle(to bucket: ByteBuffer) -> StrictGuarantee {
         guard self.showsOne(in: bucket) else { return .hasSiblings }
         guard self.hasMajorityQuorums(with: self.buckets.table.properties(of: bucket)) else { return .hasSmallQuorum }

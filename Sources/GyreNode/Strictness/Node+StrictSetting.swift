@@ -41,7 +41,7 @@ extension Node {
         }
     }
 
-    /// Logs a setting that differs from the option or from its previous value.
+    /// Logs the value of `strict-redis` if it differs from the command-line option or from its previous value.
     mutating func announceStrictSetting() {
         let isOn = self.strictness.isRedisStrict
         guard isOn != self.strictness.announcedSetting else { return }
@@ -76,7 +76,7 @@ extension Node {
         switch message {
         case .progress(let progress):
             if self.membership.record(of: node) != nil { self.strictness.switchover.note(progress, of: node) }
-            // A sender that is in another round may have missed a record.
+            // A sender that is in a different `Switchover.Round` may have missed a record.
             if progress.round != self.strictness.switchover.round?.id ?? 0 { self.sendStrictnessDigest(to: node) }
         case .table(.digest(let hash)):
             if hash != self.strictness.table.hash { self.sendStrictnessTable(to: node, wantsRest: true) }
@@ -99,7 +99,8 @@ extension Node {
         self.sendStrictnessTable(to: node, wantsRest: false)
     }
 
-    /// Sends the hash of the table to one peer after another, which makes up for lost messages.
+    /// Periodically sends the hash of the strictness records to the next peer in turn, which makes up for lost
+    /// messages.
     mutating func gossipStrictness() {
         guard self.now.instant >= self.strictness.gossipAt else { return }
         self.strictness.gossipAt = self.now.instant.advanced(by: self.options.spreadInterval)
@@ -110,7 +111,7 @@ extension Node {
         self.sendStrictnessDigest(to: peers[self.strictness.gossipTurn])
     }
 
-    /// Discards the records and the round of a cluster that this node no longer belongs to.
+    /// Discards the strictness records and the `Switchover` of a cluster that this node no longer belongs to.
     mutating func forgetStrictness() {
         self.endSwitchRound()
         self.strictness = StrictnessState(option: self.options.isRedisStrict)

@@ -115,7 +115,7 @@ extension Node {
         case .started:
             round.earlierOperations = round.earlierOperations.filter { self.isInFlight($0) }
             guard round.earlierOperations.isEmpty else { break }
-            // A hint may reach its owner after that owner has looked for keys.
+            // Hints count as keys, because a hint may reach its owner after that owner has checked for keys.
             round.mayHaveKeys = self.handoff.hasHints
             round.stage = .settled
         case .settled:

@@ -20,7 +20,7 @@ struct StrictnessState: ~Copyable {
     private(set) var table = RecordTable<StrictnessRecord>()
     /// The cluster's stored setting if there is one, and otherwise this node's option.
     private(set) var isRedisStrict: Bool
-    /// The value of `isRedisStrict` that the operator expects: the option at first, and then the last one logged.
+    /// The value of `isRedisStrict` that the operator expects: the command-line option, or else the last value logged.
     var announcedSetting: Bool
     /// This node's part in the switch of buckets to strict keys.
     var switchover = Switchover()
@@ -29,7 +29,7 @@ struct StrictnessState: ~Copyable {
     /// The round-robin index of the peer that receives the hash.
     var gossipTurn = 0
 
-    /// Reads what `document(of:)` wrote. Records of another cluster than `cluster` are discarded.
+    /// Decodes the output of `document(of:)`. The records are discarded unless they belong to `cluster`.
     init(document: ByteBuffer?, cluster: ClusterID?, option: Bool?) throws(StrictnessDocumentError) {
         self.init(option: option)
         guard var document else { return }

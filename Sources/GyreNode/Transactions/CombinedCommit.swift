@@ -1,7 +1,8 @@
 import GyreBase
 import GyreMessages
 
-/// A commit in which the coordinator prepares first, and each of the two other holders prepares and accepts in one write.
+/// A commit in which the coordinator prepares first. Each of the two other holders (owners that have locked the keys)
+/// then prepares and accepts the commit in one disk write.
 struct CombinedCommit {
     /// How long the coordinator waits for the second holder before it accepts the commit itself.
     static let acceptDelay = TimeSpan.milliseconds(3)
@@ -15,12 +16,13 @@ struct CombinedCommit {
 
 /// The coordinator's side of a combined commit (docs/internals/transactions.md).
 extension Node {
-    /// Whether the vote of this node and of either other holder is enough for the transaction and for its decision.
+    /// Whether this node's vote and that of either other holder are enough both to prepare and to decide the
+    /// transaction.
     func mayCombineCommit(of coordination: Coordination) -> Bool {
         guard self.hasAdopted(.fastCommits), coordination.holders.count == 3, coordination.passed.isEmpty else {
             return false
         }
-        // This node must be the only author. If it cannot prepare, the transaction ends before others are asked.
+        // All records must use this node's dots. If it cannot prepare, the transaction ends before others are asked.
         guard coordination.authors == [self.me] else { return false }
         // Recovery begins soon after the proposal, and would abort a transaction whose records are still on their way.
         guard coordination.bytes <= Self.timedBytesMax else { return false }
@@ -34,8 +36,8 @@ extension Node {
         }
     }
 
-    /// Asks the other holders to prepare, once the coordinator's entry is on disk. From here on, the commit may take
-    /// effect whatever this node does.
+    /// Asks the other holders to prepare, once the coordinator's own prepared records are on disk. From here on, the
+    /// commit may take effect whatever this node does.
     mutating func proposeCombinedCommit(_ coordination: Coordination, _ parties: Parties) {
         coordination.phase = .deciding
         coordination.deadline = self.now.instant.advanced(by: Self.waitMost)

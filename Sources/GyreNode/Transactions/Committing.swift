@@ -10,7 +10,7 @@ extension Node {
         do { for write in writes { try self.makeRecord(of: write, in: coordination) } } catch {
             return self.abort(coordination, error)
         }
-        // The next attempt closes the promise when it reads the key.
+        // Abort if a key that is not written has an open promise. The next attempt closes it when it reads the key.
         guard !coordination.leavesPromiseOpen else { return self.abort(coordination, .conflict) }
         guard coordination.isCarried(by: { coordination.holder($0) != nil }) else {
             return self.failForOwners(coordination)
@@ -100,8 +100,8 @@ extension Node {
                 if !coordination.authors.contains(author.node) { coordination.authors.append(author.node) }
                 update = self.update(for: put, dot, proposal: proposal)
             } else {
-                // Older versions grant no dots when their disks are full, but deletes must still work. A single-use
-                // author ID is safe, because its dot covers no other write.
+                // A holder that runs an older version provides no dot if its disk is full, but deletes must still work.
+                // A single-use author ID is safe, because its dot covers no other write.
                 let name = self.authors.drawTemporary()
                 guard isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
                 update = self.update(for: put, dot, proposal: proposal)
@@ -147,7 +147,7 @@ extension Node {
     mutating func onDeclined(_ coordination: Coordination, from node: NodeID, hasOtherRecords: Bool) {
         if hasOtherRecords, let holder = coordination.holder(node) { self.noteDifference(at: holder, in: coordination) }
         if self.abortIfAllDeclined(coordination, latest: node) { return }
-        // Abort without the pause used for missing owners, because the next attempt repairs the holder.
+        // Abort at once, without the pause of `failForOwners`, because the next attempt repairs the holder.
         if hasOtherRecords, coordination.phase == .voting,
             !coordination.isCarried(by: { $0 != node && coordination.holder($0) != nil })
         {

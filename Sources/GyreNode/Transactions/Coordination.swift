@@ -24,7 +24,7 @@ final class Coordination {
         let replicas: ReplicaSet
         /// The quorums of the rings from which `replicas` was computed.
         let quorums: Quorums
-        /// The minimum number of owners that must lock the key, if that exceeds a majority.
+        /// The minimum number of owners that must lock the key. A majority is required in any case.
         var least: Needed
         /// The record that was read, the time of the read, and the timestamp of the returned value. Long values are
         /// omitted.
@@ -39,7 +39,7 @@ final class Coordination {
         var record: ByteBuffer?
     }
 
-    /// An owner of some of the keys.
+    /// An owner that locks some of the transaction's keys.
     final class Holder {
         let node: NodeID
         /// The holder's keys, as indexes into `keys`. It has locked the first `count` of them.

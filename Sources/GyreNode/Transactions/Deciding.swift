@@ -24,7 +24,8 @@ struct Attempt {
     }
 }
 
-/// The outcome of a transaction is one instance of Paxos among its deciders. Any node that knows of the transaction can finish it.
+/// Decides the outcome of a transaction by one instance of Paxos among `Parties.deciders`. Any node that knows of the
+/// transaction can finish it.
 extension Node {
     /// The voters and their quorum, normally a majority of the deciders. If the operator has removed or replaced too
     /// many deciders, all remaining participants must vote.
@@ -88,7 +89,7 @@ extension Node {
     /// Whether the deciders are busy rather than failed. A recovery would then add to their queues, and abort the commit.
     private mutating func awaitsQueuedAnswers(_ coordination: Coordination, from deciders: [NodeID]) -> Bool {
         let now = self.now.instant
-        // The rest of the time is left for a recovery, in case a message was lost.
+        // Stop waiting early enough to leave time for a recovery, in case a message was lost.
         guard coordination.phase == .deciding, coordination.deadline.since(now) > Attempt.delay * 2 else {
             return false
         }

@@ -25,7 +25,7 @@ extension Node {
     mutating func mayDeferValidation(ofKeyAt place: Int, in coordination: Coordination, reads: Int) -> Bool {
         let key = coordination.keys[place]
         guard coordination.defersValidation, self.hasAdopted(.fastCommits) else { return false }
-        // A new owner may lack the record, and the votes guarantee no more than a majority.
+        // During a ring change a new owner may lack the record. Also, the votes cannot satisfy an R above a majority.
         guard key.replicas.lists == nil, reads <= key.quorums.read.majority else { return false }
         guard key.read == nil else { return key.deferredRead != nil }
         // A key that is known to differ must be read from all holders, because only that repairs them.
@@ -77,7 +77,7 @@ extension Node {
         holder.isValidated = true
         holder.question = nil
         guard coordination.isValidating else { return self.ask(holder, coordination, .check(grant: holder.grant ?? 0)) }
-        // The local locks have stood from the reads until now, and therefore at the moment of that comparison.
+        // This node has held its locks since the reads, so it also held them when `node` compared its records.
         if self.holdsValidatedLocks(of: coordination), coordination.isCarried(by: { $0 == node || $0 == self.me }) {
             self.releaseGrants(coordination)
             return self.end(coordination, .transacted)
@@ -94,7 +94,8 @@ extension Node {
         return part.phase == .locking && part.grant == holder.grant
     }
 
-    /// Holders compare at different moments. A second round shows that all their locks stood at one moment after that.
+    /// Once enough holders have compared their records, asks them whether they still have their locks. They compare at
+    /// different moments, and this second round shows that all locks were held at one moment.
     private mutating func checkLocksIfValidated(_ coordination: Coordination) {
         guard coordination.isCarried(by: { coordination.holder($0)?.isValidated ?? false }) else { return }
         coordination.isValidating = false

@@ -4,7 +4,8 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// An owner's side of a transaction: locks, the prepared entry, and the merge of its records.
+/// An owner's side of a transaction: its locks, its *entry* (the prepared records on disk), and the merge of those
+/// records.
 extension Node {
     /// The maximum number of keys that are locked on this node at a time.
     private static let lockedMax = 16 * TransactionLimits.keysMax
@@ -156,7 +157,7 @@ extension Node {
         }
     }
 
-    /// Checks that the records can be merged, and then writes the entry.
+    /// Checks that the records can be merged, and then stores them as prepared.
     mutating func prepare(_ part: Participation, _ parties: Parties, _ records: [NamedRecord], need: DiskNeed) {
         guard part.answer != nil, self.transactions.preparedBytes < self.options.recordBytesMax,
             self.hasRoom(for: records, need: need), self.disk.fits(transaction: records),
@@ -189,7 +190,7 @@ extension Node {
         let completesQuorum = part.voteRequest?.preparation?.completesQuorum ?? false
         let mayAccept = completesQuorum && part.promised == .zero && part.outcome == nil
         if mayAccept || parties.all == [part.id.coordinator] {
-            // The transaction needs no further vote, so the entry and the acceptance are one write.
+            // The transaction needs no further vote, so store the prepared records and the acceptance in one write.
             part.accepted = .first
             self.logDecision(of: part)
         }
@@ -236,8 +237,8 @@ extension Node {
         if isWanted || silence >= Self.idleMost { self.refuse(part) }
     }
 
-    /// Releases the transaction's locks and removes its entry. The removal reaches the disk before any later entry for
-    /// these keys.
+    /// Releases the transaction's locks and removes its prepared records. The removal reaches the disk before any later
+    /// transaction prepares these keys.
     mutating func unlock(_ part: Participation) {
         if part.phase == .prepared || part.phase == .merging {
             self.logRemoval(.entry, of: part.id)

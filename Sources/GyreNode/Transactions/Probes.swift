@@ -41,8 +41,9 @@ struct Probe {
     var answered: [NodeID] = []
 }
 
-/// If reads saw only part of a transaction, it was prepared at a majority of each key's owners at some moment during
-/// the reads. A probe therefore asks a majority after the reads.
+/// Probes, which check reads that took no locks. If the reads saw only part of a transaction, that transaction was
+/// prepared at a majority of each key's owners at some moment during the reads. A probe therefore asks a majority
+/// afterward.
 extension Node {
     mutating func beginProbe(_ names: [ObjectName], since: Instant, _ target: ReplyTarget) {
         var (open, owners, partitions) = ([ReplicaSet](), [NodeID](), Set<Int>())

@@ -24,7 +24,8 @@ extension Node {
 
     /// Whether a transaction that waits for a holder should go on without it. This counts as leaving it out.
     mutating func stopsWaiting(for node: NodeID, in coordination: Coordination) -> Bool {
-        // Only the vote of an author is indispensable. The next attempt has another author.
+        // During the vote, wait for any holder except one whose dot the records use. The next attempt uses another
+        // holder's dot.
         guard
             coordination.phase == .locking || coordination.phase == .locked
                 || coordination.phase == .voting && coordination.authors.contains(node),

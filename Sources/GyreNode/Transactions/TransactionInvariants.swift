@@ -39,7 +39,7 @@ extension Node {
             preparedKeys += part.records.count
             if part.phase != .unlocked { inFlight += 1 }
         }
-        // A prepared transaction stays in flight until the removal of its entry is durable.
+        // A prepared transaction stays in flight until the removal of its prepared records is durable.
         self.diskWork.visit { work in
             if case .transaction(.log(let log)) = work { inFlight += log.ended.count }
         }

@@ -89,7 +89,8 @@ extension Node {
                 reader: self.locks[index].replicas.readers[0], digest: DeferredRead.digest(of: record, name: name),
                 ballot: ballot)
         }
-        // A hash is read a second time for its expiries. A delete still needs the numbers that only the first read has.
+        // A hash is read a second time for its field expiries. Keep the first record, because a delete needs the
+        // numbers in the part of the journal that the second read omits.
         if Siblings.isTail(record), let earlier = coordination.keys[place].read?.record,
             Siblings(journal: earlier)?.versions.first.map({ $0.mayHaveNumbers && $0.bytesMissing == 0 }) ?? false,
             RecordDigest(of: earlier, name: name) == RecordDigest(of: record, name: name)

@@ -31,8 +31,9 @@ extension Node {
         return hasMajorities
     }
 
-    /// The local disk's format is enough, because this node refuses older peers, and a holder adopts the format before it
-    /// prepares. A new node that fails early therefore disables nothing.
+    /// Whether transactions may begin. Only the local disk's format matters, because this node refuses older peers and
+    /// a holder adopts the format before it prepares. A new node that fails early therefore does not disable
+    /// transactions.
     private var allowsTransactions: Bool { self.transactions.hasMetOwners && self.hasAdopted(.transactions) }
 
     /// Updates `hasMetOwners`. Transactions wait until this node has known the member records of all owners.
@@ -123,11 +124,12 @@ extension Node {
             self.onRecover(part ?? self.participate(in: id, .unlocked), from: node, parties, ballot)
         case .promised(let ballot, let accepted): if let part { self.onPromised(part, from: node, ballot, accepted) }
         case .accept(let parties, let proposal):
-            // Ballot 0 needs the prepared entry or the outcome. Without them, this node may have forgotten an abort.
+            // Accept ballot 0 only if the transaction is prepared here or its outcome is known. Otherwise this node may
+            // have forgotten an abort.
             guard proposal.ballot > .zero || part?.phase == .prepared || part?.outcome != nil else { return }
             self.onAccept(part ?? self.participate(in: id, .unlocked), from: node, parties, proposal)
         case .accepted(let ballot):
-            // Ballot 0 is accepted only with the entry, so in a combined commit this is also the vote.
+            // Only a prepared holder accepts ballot 0, so in a combined commit this is also its vote.
             if ballot == .zero { self.stopTimer(.write, id.number, at: node) }
             if ballot == .zero, let coordination { self.onYes(coordination, from: node, hasAccepted: true) }
             if let part { self.onAccepted(part, from: node, ballot) }

@@ -25,7 +25,7 @@ extension Node {
         }
     }
 
-    /// Sends the vote to the coordinator as soon as the entry is on disk.
+    /// Sends the vote to the coordinator as soon as the prepared records are on disk.
     mutating func tellVote(of part: Participation, withAcceptance: Bool) {
         let vote: TransactionMessage = withAcceptance && part.accepted == .first ? .accepted(.zero) : .yes
         self.tellWhenDurable(part.id.coordinator, part.id, vote)
@@ -62,7 +62,8 @@ extension Node {
             let name = part.names[Int(read.position)]
             let tag = self.diskTag(.transaction(.compare(part, name, digest: read.digest)))
             self.wait(for: tag.rawValue, part)
-            // Only the stored ballot tells whether a promise is open.
+            // If the key has an earlier promise, read its record too: only the stored ballot shows whether the promise
+            // is open.
             let depth: ReadDepth = part.earlierPromises[name] == nil ? .digest : .tail(after: .start)
             self.effects.append(.store(.read(tag, name, depth)))
         }

@@ -21,7 +21,8 @@ struct Gate {
 
     let question: Question
     let parts: [Participation]
-    /// The other operations to wait for, if the query comes from a node that is filling the partition.
+    /// The other operations to wait for, if the query comes from a node that is fetching the partition as a new
+    /// replica.
     var filling: FillingGate?
     let deadline: Instant
 }
@@ -138,7 +139,8 @@ extension Node {
 
     /// Answers a query about these tokens after the transactions that have prepared keys in the range have ended.
     ///
-    /// A comparison from another node also waits for unprepared locks, because that node may be filling its disk.
+    /// A comparison from another node also waits for unprepared locks, because that node may be fetching the partition
+    /// as a new replica.
     mutating func answerAfterTransactions(_ question: Gate.Question, about tokens: ClosedRange<Token>) {
         let isStrict = if case .exchange(_, _, .node) = question { true } else { false }
         let parts = self.transactions.parts.values.filter { part in
