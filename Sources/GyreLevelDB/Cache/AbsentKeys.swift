@@ -4,8 +4,8 @@ import NIOCore
 
 /// The part of the `RecordCache` that remembers the names for which a recent lookup in LevelDB found no record.
 ///
-/// These names have their own slab, so a scan of missing keys evicts no record. Within that slab, a name that is looked
-/// up repeatedly outlives those that are looked up once.
+/// These names have their own `RecordSlab`, so a scan of missing keys evicts no record. Within that slab, a name that
+/// is looked up repeatedly outlives those that are looked up once.
 struct AbsentKeys: ~Copyable {
     /// A smaller record cache remembers no absent keys.
     private static let cacheBytesMin = 128 << 10

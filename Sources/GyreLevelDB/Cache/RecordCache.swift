@@ -20,7 +20,7 @@ package struct CacheFigures: Sendable {
 /// the same low token bits.
 ///
 /// Sendable: one lock protects the state. It is held while entries are evicted and while at most 16 KiB are copied, or
-/// sixteen times as much if entries get a second chance.
+/// sixteen times as much if eviction moves recently read entries to the front of the `RecordSlab`.
 final class RecordCache: Sendable {
     /// The result of a cache lookup.
     enum Look {
@@ -112,7 +112,8 @@ final class RecordCache: Sendable {
         self.state.withLock { $0.slab.record(name, isCommitted: false) ?? $0.large.record(name) }
     }
 
-    /// As `record`, but also for a name that is known to be absent. The writer must check its overlay first.
+    /// Like `record`, but also answers for a name that is known to be absent. The caller must check
+    /// `CommitWriter.overlay` first, which has the uncached changes of the current commit.
     func storedRecord(_ name: ObjectName) -> StoredRecord? {
         self.state.withLock { state -> StoredRecord? in
             if let record = state.slab.record(name, isCommitted: false) { return .present(record) }

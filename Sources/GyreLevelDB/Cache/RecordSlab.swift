@@ -23,7 +23,7 @@ struct RecordSlab: ~Copyable {
         var token: UInt64
         var digest: UInt64
         var versionCount: UInt32
-        /// The commit that wrote it.
+        /// The number of the commit that wrote the entry.
         var commit: UInt32
         var keyBytes: UInt16
         var bucketBytes: UInt8
@@ -39,8 +39,8 @@ struct RecordSlab: ~Copyable {
     static let entryBytesMax = 16 << 10
     /// Limits the number of entries, so that the table of a small slab can index all of them.
     private static let entryBytesMin = 96
-    /// The maximum number of entries that get a second chance during one insertion. After that, even `wanted` entries
-    /// are evicted.
+    /// The maximum number of entries that one insertion moves to the front instead of evicting them. After that, even
+    /// `wanted` entries are evicted.
     private static let sparedMax = 16
     private static var headBytes: Int { MemoryLayout<Head>.stride }
 

@@ -27,10 +27,10 @@ package struct NodeIdentity: Hashable, Sendable {
     package var isPending: Bool
     /// The format that a program must support to open the directory.
     package var format = FormatVersion.first
-    /// The numbers by which the stored keys are placed. Nil until a version that records them has opened the directory.
-    /// Once the ring specifies N, this value follows the ring.
+    /// The N and Q by which the stored keys are placed. Nil until a version of Gyre that records them has opened the
+    /// directory. Once the ring specifies N, the N here follows the ring.
     package var numbers: RingNumbers?
-    /// The ID of its cluster; nil until the node has founded or joined a cluster that has one.
+    /// The ID of the node's cluster. Nil until the node has founded or joined a cluster that has an ID.
     package var clusterID: ClusterID?
 
     /// The maximum size of a valid `identity.json`.

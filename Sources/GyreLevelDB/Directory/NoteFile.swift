@@ -6,7 +6,7 @@ package struct NoteFile: Sendable {
 
     package let path: String
 
-    /// The file need not exist.
+    /// Refers to the file `name` in `directory`. The file need not exist.
     package init(_ name: String, in directory: DataDirectory) { self.path = "\(directory.path)/\(name)" }
 
     /// Returns the contents, or nil if the file does not exist.

@@ -4,11 +4,11 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Finds large collections, measuring them in the same way as the size limit does.
+/// Finds the collections that are near their size limit. It measures them as the limit check does.
 ///
-/// The size of the record is not sufficient: a journal also contains removed members, and short members count for more
-/// than they occupy. Reading a collection takes up to a second, so the `gyre-space` thread does it. Sendable: a lock
-/// protects the state.
+/// The size of the record is not sufficient: a journal also contains removed members, and the limit counts short
+/// members as larger than they are on disk. Reading a collection takes up to a second, so the `gyre-space` thread does
+/// it. Sendable: a lock protects the state.
 package final class CollectionSizes: Sendable {
     private struct Entry {
         /// The size of the collection's record. A change in this size shows that the collection has changed.
@@ -69,7 +69,8 @@ package final class CollectionSizes: Sendable {
     }
 
     private static func bytes(of name: ObjectName, _ engine: LevelDBEngine) -> Int {
-        // A large collection records its size, which is scaled to the ordinary limit here.
+        // A large collection records its own size. Its limit is higher, so the size is scaled down to be comparable
+        // with the ordinary limit.
         if case .record(let tail, _)? = try? engine.read(name, .tail(after: .start)),
             let window = Siblings.largeJournal(in: tail)?.journalWindow
         {
@@ -79,7 +80,8 @@ package final class CollectionSizes: Sendable {
         guard case .record(let record, _)? = try? engine.read(name, .record),
             let version = try? Siblings(encoded: record).showingLatest(at: .ended).versions.first
         else { return 0 }
-        // A list counts as zero because it can grow into segments, unless it already has segments and cannot be sealed.
+        // A list without segments counts as zero, because it can move elements into segments. If a list that has
+        // segments is near the limit, it has been unable to move more, so its size counts.
         return Collection(version).flatMap { $0.kind == .list && !$0.isLong ? nil : $0.bytes } ?? 0
     }
 }

@@ -1,7 +1,8 @@
 import GyreStorage
 import NIOCore
 
-/// A FIFO queue of requests that other requests may overtake. It is drained in batches, called pieces.
+/// A FIFO queue of requests that other requests may overtake. It is drained in batches, called pieces. A `Mailbox` has
+/// two lanes, and a request in one lane can wait for requests in the other.
 struct Lane {
     private var waiting = CircularBuffer<(request: StorageRequest, after: Int)>()
     /// The total number of requests that have been taken.

@@ -125,7 +125,8 @@ final class LevelDB: @unchecked Sendable {
         if let text = Self.taken(&error) { throw StorageFailure("a write to the store failed: \(text)") }
     }
 
-    /// Whether a synced write makes all earlier writes durable. LevelDB's own environment closes a full log without a sync.
+    /// Whether a synced write makes all earlier writes durable. This needs Gyre's `CLevelLog` environment, because
+    /// LevelDB's default environment closes a full log without a sync.
     var syncsEarlierLogs: Bool { self.environment != nil }
 
     /// Makes all earlier writes durable. Any thread may call this.
@@ -278,8 +279,8 @@ struct WriteBatch: ~Copyable {
     fileprivate let raw: OpaquePointer
     /// The number of writes in the batch.
     private(set) var count = 0
-    /// The size of the records in the batch, and of the records that it replaces or removes. Both include keys and
-    /// values. The node's few metadata records are not counted.
+    /// The size of the records in the batch (`recordBytes`), and of the records that it replaces or removes
+    /// (`garbageBytes`). Both include keys and values. The node's few metadata records are not counted.
     private(set) var recordBytes = 0
     var garbageBytes = 0
 

@@ -3,9 +3,11 @@ import GyreStorage
 import NIOCore
 import Synchronization
 
-/// Reads from views. They bypass the record cache, which has newer records and is reserved for client requests.
+/// Reads from views, which show the store as it was at one moment (`StoreView`). These reads bypass the record cache,
+/// which has newer records and is reserved for client requests.
 extension LevelDBEngine {
-    /// Any thread may open or close a view, but only one thread at a time may read views.
+    /// Executes a request on the view `number`. Any thread may open or close a view, but only one thread at a time may
+    /// read views.
     func outcome(of request: ViewRequest, view number: UInt64) throws(StorageFailure) -> ViewOutcome {
         if case .open = request { return self.openView(number) }
         guard let view = self.views[number] else { return .closed }
@@ -40,7 +42,8 @@ extension LevelDBEngine {
     }
 
     private func openView(_ number: UInt64) -> ViewOutcome {
-        // The pin must exist before the iterator, or a sweep could free a value between the two.
+        // Pin the value files before creating the iterator, or a value that the iterator sees could be freed in
+        // between.
         let pin = ValueFiles.Pin(self.values)
         do throws(LookupError) {
             let view = StoreView(try self.database.cursor(), pin)
@@ -102,7 +105,7 @@ extension LevelDBEngine {
                 failure = error
                 return .end
             }
-            // Reading the runs has moved the iterator.
+            // Seek past this key, because reading the journal's earlier entries has moved the iterator.
             key.writeInteger(UInt8(0))
             return .skip(to: key)
         }
@@ -125,7 +128,8 @@ extension LevelDBEngine {
         return page
     }
 
-    /// The record that `value` contains or refers to. A value of a view is never freed, so a missing one is corrupt.
+    /// Returns the record that `value` contains or refers to. Value files keep everything that a view refers to, so a
+    /// missing record is corrupt.
     private func storedRecord(_ value: ByteBuffer, of name: ObjectName) throws(StorageFailure) -> StoredRecord {
         guard let place = ValuePlace(value) else { return RecordFormat.read(value, name: name) }
         guard let bytes = try self.values.read(place) else { return .corrupt }
@@ -173,7 +177,7 @@ extension LevelDBEngine {
             page.append((ByteBuffer(bytes: key.dropFirst()), ByteBuffer(bytes: value)))
             return .next
         }
-        // A missing decision would count as an abort.
+        // Fail if the view is damaged, because a transaction whose decision record is missing would count as aborted.
         return view.damage == nil ? .transactions(page, isComplete: isComplete) : .closed
     }
 }

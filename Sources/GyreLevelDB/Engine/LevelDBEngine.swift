@@ -34,7 +34,7 @@ package final class LevelDBEngine: Sendable {
     package let options: LevelDBOptions
     /// The state that the node recovers from this store before its first input.
     package let recovered: RecoveredState
-    /// The sizes of the watched collections.
+    /// Measures the collections that may be near their size limit.
     package let collectionSizes = CollectionSizes()
     let database: LevelDB
     let counters = EngineCounters()
@@ -43,12 +43,13 @@ package final class LevelDBEngine: Sendable {
     let values: ValueFiles
     let views = StoreViews()
     private let keepsFiles: Atomic<Bool>
-    /// The bytes of an incomplete write of the previous process that were truncated at startup. Usually zero.
+    /// The bytes that were truncated from the log at startup, because the previous process left a write incomplete.
+    /// Usually zero.
     package var bytesCutOff: Int { self.database.bytesCutOff }
     private let path: String
 
     /// The disk space that is available to this process, or nil if it cannot be determined. The output of a running
-    /// compaction counts as free, up to the compaction reserve. Otherwise each compaction would make the disk seem
+    /// compaction counts as free, up to `DiskRoom.compactionBytes`. Otherwise each compaction would make the disk seem
     /// full.
     package var room: DiskRoom? {
         let merged = self.database.mergedBytes
@@ -130,8 +131,9 @@ package final class LevelDBEngine: Sendable {
         return true
     }
 
-    /// Like `read`, but uses the record cache. Returns nil if the record, or the requested part of its runs, exceeds
-    /// `bytesMax` bytes. With `isOneOfMany`, it also returns nil for any read that needs much memory.
+    /// Like `read`, but uses the record cache. Returns nil if the record, or the requested part of its journal, exceeds
+    /// `bytesMax` bytes. `isOneOfMany` marks one of many concurrent lookups, which also returns nil if it needs much
+    /// memory.
     func readThrough(
         _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer, isOneOfMany: Bool = false,
         bytesMax: Int = .max
@@ -342,9 +344,9 @@ package final class LevelDBEngine: Sendable {
     /// It also records whether this incarnation may lose any. Returns the new ID, or nil if the ID is unchanged.
     ///
     /// Dots can be lost in two ways. First, the log may have been truncated. After a crash, the truncated write was
-    /// never acknowledged, but if the disk corrupted it instead, it may have contained the lease. Second, without an
-    /// fsync for each write, a power or disk failure can drop writes that other nodes have received, and leave no trace
-    /// in the log.
+    /// never acknowledged, but if the disk corrupted it instead, it may have reserved sequence numbers. Second, without
+    /// an fsync for each write, a power or disk failure can drop writes that other nodes have received, and leave no
+    /// trace in the log.
     ///
     /// A causal context that covers a lost dot would delete its value from the other replicas too
     /// (docs/internals/causality.md). Such a loss cannot be distinguished from a killed process, so every unclean

@@ -48,9 +48,7 @@ package struct LevelDBOptions: Sendable {
     /// The size of the cache for records that are too large for the record cache. They stay only while they are being
     /// read.
     package var largeCacheBytes = 0
-    /// Tables are split at this size.
-    ///
-    /// Fewer files are open than with LevelDB's default of 2 MiB.
+    /// Tables are split at this size. It exceeds LevelDB's default of 2 MiB, so fewer files are open.
     package var tableBytes = 8 << 20
     /// The size of a data block, the unit in which tables are read and checksummed.
     package var blockBytes = 2 << 10
@@ -73,7 +71,7 @@ package struct LevelDBOptions: Sendable {
     /// A commit accepts no further requests once its records reach this size. A whole commit goes into one table.
     var commitBytesMax = CommitWriter.commitBytesMax
     /// Whether the writer waits while tables pile up in level 0. Small tables are produced faster than `TablePace` can
-    /// throttle them, and compacting twelve of them with level 1 would exceed the reserve.
+    /// throttle them, and compacting twelve of them with level 1 would exceed the disk space reserved for compaction.
     var waitsForMerges = false
 
     /// Whether records larger than `storeBytesMax` are stored in value files. `LevelDBEngine.keepValueFiles` enables
@@ -100,7 +98,7 @@ package struct LevelDBOptions: Sendable {
         self.openFilesMax = min(Self.openFilesLimit, (cacheBytes - self.recordCacheBytes - self.largeCacheBytes) / each)
     }
 
-    /// Reduces the table size until the disk's reserve is large enough for a compaction.
+    /// Reduces the table size so that a compaction fits into the space that is reserved for it on `disk`.
     mutating func fit(to disk: DiskRoom) {
         let bytes = Int(disk.tableBytes)
         guard bytes < self.tableBytes else { return }

@@ -5,7 +5,7 @@ import Synchronization
 
 /// How much a listing may read before it is left to a thread for long requests.
 struct ListingLimits {
-    /// The maximum size of one record, without its runs.
+    /// The maximum size of one record, without its runs. A run is a separately stored part of a journal.
     var recordBytesMax = Int.max
     /// The maximum total size of all runs.
     var runBytesMax = Int.max

@@ -14,7 +14,7 @@ import GyreStorage
 ///
 /// `@unchecked Sendable`: all mutable properties are accessed only with the mutex held.
 final class Mailbox: @unchecked Sendable {
-    /// Why `take` returned.
+    /// The reason for which `take` returned.
     enum Wake: Equatable {
         /// There are requests.
         case requests
@@ -33,7 +33,7 @@ final class Mailbox: @unchecked Sendable {
     private var large = Lane()
     /// The number of writes to each object that have entered the large lane and that `take` has not returned yet.
     private var largeNames: [ObjectName: Int] = [:]
-    /// The piece of large writes that was handed back, and the results of preparing them.
+    /// The piece of large writes that was passed to `handBack`, and the results of preparing them.
     private var piece: [StorageRequest] = []
     private var prepared: [Int: PreparedWrite] = [:]
     /// The number of large writes that `take` has returned, and the number that the consumer has finished.
@@ -44,7 +44,7 @@ final class Mailbox: @unchecked Sendable {
     private var smallMoved: Int64 = 0
     /// Large writes are throttled for this many nanoseconds after a small write. Otherwise they run at full disk speed.
     private static let sharedFor: Int64 = 100_000_000
-    /// The prepared result for the consumer's first postponed request.
+    /// The prepared result for the first of the consumer's `PostponedWrites`.
     private var longWrite: LongWrite?
     /// Whether the consumer has postponed a background request. It then takes further pieces only to reach a merge,
     /// because a locked read may be waiting for that merge.
@@ -124,10 +124,10 @@ final class Mailbox: @unchecked Sendable {
             if isLate { return .deadline }
             isLate = self.wait(for: 1, until: deadline)
         }
-        // With few writers, the others are probably waiting for this transaction's locks, so waiting would not grow the
-        // batch.
+        // If there are few clients, the others are probably waiting for this transaction's locks, so waiting would not
+        // grow the batch.
         var enough = if enough <= 3, case .transactions? = self.waiting.first { 0 } else { enough }
-        // Prepared merges need no fsync, so batching them gains nothing.
+        // Merges of the kind `MergeKind.prepared` need no fsync, so batching them gains nothing.
         if self.waiting.arePreparedMerges(in: self.waiting.indices) { enough = 0 }
         while self.count < enough, self.piece.isEmpty, Self.clock < earliest { self.wait(for: enough, until: earliest) }
         swap(&self.waiting, &requests)
@@ -169,7 +169,7 @@ final class Mailbox: @unchecked Sendable {
         pthread_cond_signal(self.condition)
     }
 
-    /// Returns nil while the preparation is still in progress.
+    /// Removes and returns the `LongWrite` that was passed to `handBack`. Returns nil while it is still being prepared.
     func takeLongWrite() -> LongWrite? {
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }

@@ -20,6 +20,6 @@ final class RequestQueue: Sendable {
         return self.requests.withLock { $0.popFirst() }
     }
 
-    /// Nothing may be appended afterward.
+    /// Closes the queue. Nothing may be appended afterward.
     func close() { self.signals.signal() }
 }

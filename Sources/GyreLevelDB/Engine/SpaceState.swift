@@ -83,7 +83,7 @@ struct SpaceState {
         // An I/O error is ignored here. Requests that need the disk will detect it.
         try? self.engine.sweepValues(mayWait: room.map { $0.freeBytes >= Self.plentyBytes } ?? false)
         let database = self.engine.database
-        // A view keeps the input of every compaction on the disk, so a round would only take more space.
+        // An open `StoreView` keeps the input of every compaction on the disk, so a round would only take more space.
         guard self.engine.views.isEmpty else {
             self.hadViews = true
             return Self.lookInterval
@@ -91,8 +91,8 @@ struct SpaceState {
         let fullDisk = room.flatMap { $0.refusesPuts(already: true) ? $0 : nil }
         let live = self.engine.counters.liveBytes.load(ordering: .relaxed)
         // LevelDB's own compactions have priority, and a nearly full disk has no room for both versions of a table. A
-        // slice would run ahead of those compactions and rewrite all of level 1, which could then grow beyond the
-        // reserve.
+        // slice would run ahead of those compactions and rewrite all of level 1, which could then outgrow the disk
+        // space reserved for compaction.
         let isCalm =
             database.levelZeroTables <= TablePace.levelZeroCalm && database.levelOneBytes <= Self.levelOneBytesMax
         let mayMerge = isCalm && room.map { Rule.hasRoom(on: $0, live: live) } ?? true

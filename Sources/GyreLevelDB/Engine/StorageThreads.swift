@@ -109,7 +109,7 @@ package final class StorageThreads: Sendable {
     /// Returns false if the store is closed.
     private func enqueue(_ requests: [StorageRequest]) -> Bool {
         let reads = requests.readCount
-        // Only `close` closes the queues. It closes both, and the submitter calls it after its last submission.
+        // `close` cannot run between the two appends, because the submitter calls it only after its last submission.
         if reads < requests.count, !self.writes.append(requests, reads: false) { return false }
         return reads == 0 || self.reads.append(requests, reads: true)
     }
@@ -217,7 +217,7 @@ package final class StorageThreads: Sendable {
     /// The longest time that the writer waits for a compaction, so that a slow compaction does not block deletes.
     private static let mergeWaitMax: Int64 = 1_000_000_000
 
-    /// The number of level 1 tables that can be compacted with level 0 within the compaction reserve.
+    /// The number of level 1 tables that can be compacted with level 0 within `DiskRoom.compactionBytes`.
     private static let levelOneTablesMax = 12
 
     /// Whether more writes would make the next compaction of level 0 too large.
@@ -240,8 +240,8 @@ package final class StorageThreads: Sendable {
 
     // MARK: - On the thread for large writes
 
-    /// After each piece, the thread pauses for `restEach` nanoseconds per concurrent small write. The pause is at most
-    /// `restFactor` times the duration of the piece, and at most `restMax`.
+    /// After each batch of large writes, the thread pauses for `restEach` nanoseconds per concurrent small write. The
+    /// pause is at most `restFactor` times the duration of the batch, and at most `restMax`.
     private static let restFactor: Int64 = 3
     private static let restEach: Int64 = 1_000_000
     private static let restMax: Int64 = 150_000_000
@@ -279,7 +279,8 @@ package final class StorageThreads: Sendable {
                 self.writes.handBack(write)
                 // Freeing hundreds of megabytes takes milliseconds, so the writer must not hold the last reference.
                 withExtendedLifetime((request, write)) { self.longWriteEnded.wait() }
-                // After a failed commit, LevelDB's log may or may not refer to the file, so it must not be swept.
+                // After a failed commit, LevelDB's log may refer to the value file. Skip `end`, which would allow its
+                // space to be freed.
                 if self.hasFailed.load(ordering: .relaxed) { return }
                 preparer.end()
             }
@@ -333,7 +334,8 @@ package final class StorageThreads: Sendable {
         } catch { self.fail(error) }
     }
 
-    /// A backup has its own thread, so that it delays neither short nor long reads of clients.
+    /// The queue for a request that is too long for the reader thread. Backups read views, which have their own thread
+    /// so that they delay no client's read.
     private func queue(for request: StorageRequest) -> RequestQueue {
         if case .view = request { self.viewReads } else { self.longReads }
     }
@@ -354,8 +356,8 @@ package final class StorageThreads: Sendable {
         }
     }
 
-    /// Nil if the request has to read more than `bytesMax` bytes of one record, or of runs. Reads of views count
-    /// as unlimited.
+    /// Executes a read. Returns nil if it needs more than `bytesMax` bytes of one record or of journal entries. A read
+    /// of a view's data returns nil under any limit.
     private func outcome(
         of request: StorageRequest, _ scratch: inout ByteBuffer, bytesMax: Int
     ) throws(StorageFailure) -> StorageOutcome? {
@@ -384,7 +386,8 @@ package final class StorageThreads: Sendable {
 
     // MARK: - On the threads for long reads and for views
 
-    /// Each read starts from the beginning, so it sees the store as it is now and not as the reader found it.
+    /// Serves the reads in `queue`. Each starts again from the beginning, so it uses nothing that the reader thread
+    /// found earlier.
     private func serve(_ queue: RequestQueue) {
         _ = nice(Self.longNice)
         var scratch = ByteBuffer()

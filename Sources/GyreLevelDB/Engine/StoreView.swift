@@ -12,7 +12,7 @@ final class StoreView: @unchecked Sendable {
     private let cursor: LevelDBCursor
     private let pin: ValueFiles.Pin
 
-    /// Whether the iterator has met a block that it could not read. LevelDB then reports an error after every move.
+    /// The error from a block that the iterator could not read, if any. LevelDB then reports an error after every move.
     private(set) var damage: LookupError?
 
     init(_ cursor: consuming LevelDBCursor, _ pin: ValueFiles.Pin) {
@@ -53,14 +53,14 @@ final class StoreViews: Sendable {
 
     subscript(_ number: UInt64) -> StoreView? { self.views.withLock { $0[number] } }
 
-    /// Replaces a view. The previous one ends when its last reader has finished.
+    /// Replaces or removes the view `number`. The previous view is released when its last reader has finished.
     func set(_ view: StoreView?, for number: UInt64) {
         let previous = self.views.withLock { views in
             let previous = views[number]
             views[number] = view
             return previous
         }
-        // Destroying an iterator takes LevelDB's lock, so it must not happen under this one.
+        // Release the previous view outside the lock of `views`, because destroying an iterator takes LevelDB's lock.
         withExtendedLifetime(previous) {}
     }
 

@@ -1,6 +1,6 @@
 import CLevelLog
 
-/// The checksum that LevelDB's logs carry: CRC-32C (Castagnoli), as RFC 3720 Appendix B.4 defines it. Pure functions.
+/// The checksum that LevelDB's logs carry: CRC-32C (Castagnoli), as RFC 3720 Appendix B.4 defines it.
 enum CRC32C {
     static func of(_ bytes: UnsafeRawBufferPointer) -> UInt32 { gyre_crc32c(0, bytes.baseAddress, bytes.count) }
 

@@ -35,7 +35,8 @@ struct CommitPace {
         self.writes += (Int64(min(writes, 1 << 20)) * 1_024 - self.writes) / Self.weight
     }
 
-    /// The batch size at which a commit begins at once. At the recent average size, all clients may already be waiting.
+    /// The batch size at which a commit begins at once. It follows the recent average, because a batch of that size may
+    /// already contain a write from every client.
     var enough: Int { max(2, min(Self.enoughMost, Int((self.writes + 512) / 1_024))) }
 
     /// The earliest time at which the next commit should begin. It is in the past if there is no reason to wait.

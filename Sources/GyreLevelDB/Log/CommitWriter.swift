@@ -17,14 +17,15 @@ package struct CommitWriter: ~Copyable {
     var prepared: [Int: PreparedWrite] = [:]
     /// The prepared write for the current request, until it is adopted or declined.
     var offer: PreparedWrite?
-    /// Long requests, and those that wait for them.
+    /// Requests that exceed `shortBytesMax` and are prepared on another thread, and the requests that wait for them.
     private(set) var postponed = PostponedWrites()
     /// The prepared result for the next request, which had been postponed.
     private(set) var longWrite: LongWrite?
     private let postponesLongWrites: Bool
-    /// Whether the current request has turned out to be long.
+    /// Whether the current request has turned out to exceed `shortBytesMax`.
     private var isPostponing = false
-    /// Journals whose runs the current commit has changed. LevelDB does not have these changes yet.
+    /// Journals whose runs (separately stored entries) the current commit has changed. LevelDB lacks these changes so
+    /// far.
     var runsChanged: Set<ObjectName> = []
     /// The index of deleted and expiring objects, ordered by time.
     var endings = ExpiryIndex()
@@ -45,7 +46,7 @@ package struct CommitWriter: ~Copyable {
     private var log: LogWriter
     private var unnotedBytes = 0
     private static let liveBytesStep = 1 << 20
-    /// Whether the current commit stores one of the node's documents, which must always be synced.
+    /// Whether the current commit stores one of the node's documents, such as the member list. These are always synced.
     private var mustSync = false
     /// Looks up consecutive objects with one cursor. It is created when the current commit first needs it.
     var walk: RecordWalk?
@@ -55,7 +56,7 @@ package struct CommitWriter: ~Copyable {
     /// The records that `lookUpTogether` has prefetched for the next requests, if the disk is slow.
     var together: [ObjectName: StoredRecord] = [:]
     let lookups = Lookups()
-    /// The number of commits that will not use a walk, because a recent walk was slow.
+    /// The number of commits that will not use a `RecordWalk`, because a recent one was slow.
     var commitsWithoutWalk = 0
     /// The number of upcoming writes whose cache entries are prefetched together.
     private static let expectedMost = 32
@@ -63,7 +64,8 @@ package struct CommitWriter: ~Copyable {
     /// The default of `LevelDBOptions.commitBytesMax`. LevelDB itself limits a batch to 4 GiB.
     package static let commitBytesMax = 8 << 20
 
-    /// The record of a journal without its runs is shorter than this, unless its causal context is unusually long.
+    /// A journal's record, without the separately stored entries, is shorter than this unless its causal context is
+    /// unusually long.
     static let tailBytesMax = 32 << 10
 
     /// Creates the only writer of `engine`. With `postponesLongWrites`, the owner must prepare the first of the
@@ -140,8 +142,8 @@ package struct CommitWriter: ~Copyable {
             return index
         }
         self.noteLiveBytes(after: Self.liveBytesStep)
-        // The node's documents and its lease are always synced, because they change rarely and other nodes rely on
-        // them.
+        // The node's documents and its reserved sequence numbers are always synced, because they change rarely and
+        // other nodes rely on them.
         let isSynced = awaitsSync || self.mustSync || self.ceiling != ceilingBefore
         if isSynced, self.engine.options.sendsEarly { beforeSync(replies) }
         try self.values.flush(isSynced: isSynced)
@@ -158,8 +160,8 @@ package struct CommitWriter: ~Copyable {
     private func awaitsSync(_ requests: [StorageRequest], in range: Range<Int>) -> Bool {
         guard self.engine.options.durability == .always else { return false }
         guard requests.arePreparedMerges(in: range), self.engine.database.syncsEarlierLogs else { return true }
-        // The log must not refer to a value that is not on disk, and the space of a replaced value is freed without a
-        // sync.
+        // Changes to value files need a sync: the log must not refer to a value that is not on disk, and the space of a
+        // replaced value is later freed without a further sync.
         return self.values.hasChanges
     }
 
@@ -192,7 +194,7 @@ package struct CommitWriter: ~Copyable {
         return true
     }
 
-    /// See `TablePace.takeDelay`.
+    /// Returns the minimum duration of the last commit in nanoseconds. See `TablePace.takeDelay`.
     mutating func takeDelay() -> Int64 { self.tablePace.takeDelay() }
 
     /// Syncs all unsynced writes. An empty synced write suffices to make LevelDB sync its log.

@@ -10,7 +10,8 @@ import Synchronization
 /// An older version without the index leaves it stale. An entry is therefore valid only if the record agrees with it,
 /// and `CommitWriter` repairs the mismatches that it finds.
 struct ExpiryIndex {
-    /// An index entry: the object `name` has `ending`, according to its record with `digest`.
+    /// An index entry. `ending` is the deletion or the expiry time of the object `name`, according to its record with
+    /// `digest`.
     struct Entry {
         let name: ObjectName
         let ending: Ending
@@ -18,7 +19,7 @@ struct ExpiryIndex {
     }
 
     private var key = ByteBuffer()
-    /// A lower bound on the endings of expiring objects, at which scans for expired objects begin. Without it, LevelDB
+    /// A lower bound on the expiry times in the index, at which scans for expired objects begin. Without it, LevelDB
     /// would step over each deleted entry at the front of the index that has not been compacted yet.
     private(set) var firstExpiry = Ending.firstExpiry
 
@@ -36,7 +37,7 @@ struct ExpiryIndex {
         _ name: ObjectName, _ stored: StoredRecord, with record: ObjectRecord?, in batch: inout WriteBatch
     ) {
         let new = record.flatMap { Ending(of: $0) }
-        // The entry of a corrupt record is unknown. It is removed when a listing finds it.
+        // The index entry of a corrupt record cannot be determined here, so it stays until a listing finds it.
         if case .present(let old) = stored, let before = Ending(of: old) {
             if before != new { self.remove(name, before, in: &batch) }
             batch.garbageBytes += StorageKey.targetBytes + RecordPlace(name).bytes + 8
@@ -120,10 +121,10 @@ struct ExpiryIndex {
 }
 
 extension CommitWriter {
-    /// Lists entries of the expiry index. Except for `passed`, it syncs first, because tombstone collection relies on a
-    /// crash not undoing a listed delete.
+    /// Lists entries of the expiry index. It syncs first, because tombstone collection relies on a crash not undoing a
+    /// listed delete. Each entry is checked against its record, and stale entries are removed and not listed.
     ///
-    /// Except for `passed`, each entry is also checked against its record. Stale entries are removed and not listed.
+    /// `EndingRange.passed` is only for counting. It skips the sync, and also the check unless corruption was seen.
     mutating func list(_ range: EndingRange) throws(StorageFailure) -> StorageOutcome {
         var isOfIndex = false
         if case .passed = range { isOfIndex = true } else { try self.sync() }
@@ -158,8 +159,9 @@ extension CommitWriter {
     }
 
     /// Lists objects. An ordered listing, such as the periodic scan of the whole store, also adds missing index
-    /// entries. These are the entries that an older version omitted, and those of collections with hidden numbers,
-    /// which would otherwise cost an index update on every write.
+    /// entries. These are the entries that an older version omitted, and those of collections for which
+    /// `Siblings.hideNumbers` is true. Indexing such collections when they are written would cost an index update on
+    /// every write.
     mutating func list(_ range: ObjectRange) throws(StorageFailure) -> StorageOutcome? {
         guard range.isOrdered else { return try self.engine.list(range, within: ListingLimits()) }
         var limits = ListingLimits(runBytesMax: self.shortBytesMax)

@@ -50,7 +50,8 @@ enum UnsyncedMarker {
         NodeRecord.unsyncedMarker.value(ByteBuffer(integer: changes))
     }
 
-    /// The number in the marker with which the `changes` of a write begin, or nil if they begin with something else.
+    /// Decodes the marker at the start of a write's `changes`, and returns its count. Returns nil if there is no
+    /// marker.
     static func unsyncedChanges(before changes: ArraySlice<UInt8>) -> UInt64? {
         guard changes.count >= Self.bytes, changes.starts(with: Self.prefix) else { return nil }
         let value = ByteBuffer(bytes: changes.dropFirst(Self.prefix.count).prefix(Self.valueBytes))

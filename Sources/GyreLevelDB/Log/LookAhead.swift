@@ -7,7 +7,7 @@ import Synchronization
 extension CommitWriter {
     /// Fewer deletes than this are looked up one by one.
     private static let deletesLeast = 16
-    /// Records of deletes are rarely longer than this, so longer records are not examined.
+    /// Tombstones are rarely longer than this, so `lookAhead` does not check whether a longer record is a tombstone.
     private static let tombstoneBytesMost = 256
     /// Prefetched records stay in memory until the commit ends. Beyond this many bytes, the rest are looked up one by
     /// one.
@@ -39,7 +39,7 @@ extension CommitWriter {
         return try self.engine.storedRecord(place, scratch: &self.keyScratch, bytesMax: bytesMax)
     }
 
-    /// Looks up `name` with the walk. Returns nil if the walk is disabled or has given up.
+    /// Looks up `name` with the commit's `RecordWalk`. Returns nil if the walk is disabled or has given up.
     private mutating func walked(_ name: ObjectName, bytesMax: Int) throws(StorageFailure) -> StoredRecord? {
         guard self.mayWalk, self.commitsWithoutWalk == 0 else { return nil }
         if self.walk == nil { self.walk = try RecordWalk(self.engine) }

@@ -3,20 +3,21 @@ import GyreStorage
 
 /// The requests that the writer has set aside, in their original order.
 ///
-/// The first one is long, and another thread prepares it. The others are long too, or must not overtake one of these
-/// requests. Nothing changes the objects of the first request while it is here.
+/// The first request exceeds `LevelDBOptions.shortBytesMax`, and another thread prepares it. The others exceed it too,
+/// or must not overtake an earlier one. Nothing changes the objects of the first request while it is here.
 struct PostponedWrites {
     private(set) var requests: [StorageRequest] = []
     /// Whether any postponed request is a background request.
     private(set) var hasBackground = false
     /// The objects whose later writes must wait.
     private var names: Set<ObjectName> = []
-    /// The objects that only background merges must wait for.
+    /// The objects whose later writes must wait only if they are background merges.
     private var backgroundNames: Set<ObjectName> = []
 
     /// Whether `request` must wait. A background request runs after all requests that were queued before it.
     ///
-    /// A background merge waits only for its own object, because locked reads of a strict key wait for it.
+    /// A background merge waits only for writes to its own object, because locked reads of a strict key wait for the
+    /// merge.
     func blocks(_ request: StorageRequest) -> Bool {
         guard !self.requests.isEmpty else { return false }
         if request.isBackground, !request.isMerge { return true }

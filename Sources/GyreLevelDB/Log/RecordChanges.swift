@@ -2,7 +2,7 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
-/// How the writer replaces and removes records.
+/// Replacing and removing records.
 extension CommitWriter {
     mutating func declineOffer() {
         guard let place = self.offer?.place else { return }
@@ -131,7 +131,8 @@ extension CommitWriter {
         self.values.release(found)
     }
 
-    /// Removes each object that still has the given digest. The request begins a commit.
+    /// Removes each object that still has the given digest. This must be the first change in its commit, because it
+    /// reads the records from disk.
     mutating func remove(_ objects: [(name: ObjectName, digest: RecordDigest?)]) throws(StorageFailure)
         -> StorageOutcome?
     {
@@ -162,7 +163,7 @@ extension CommitWriter {
     {
         let place = RecordPlace(name)
         var current: StoredRecord
-        // The overlay has the object if the request names it twice.
+        // If the request names the object twice, `found` is stale and `overlay` has the first removal.
         if let found, self.overlay[place] == nil {
             current = found
         } else {

@@ -12,7 +12,7 @@ extension CommitWriter {
             }
             let before = self.batch.recordBytes
             self.batch.put(key, value)
-            // The record is accounted for now, because it will soon be removed and its length is unknown then.
+            // Count the record as garbage now, because it will soon be removed and its length is unknown then.
             self.batch.garbageBytes += self.batch.recordBytes - before
             self.batchBytes += value.readableBytes
         }

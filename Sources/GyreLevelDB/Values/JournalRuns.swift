@@ -18,9 +18,11 @@ extension LevelDBEngine {
         let wanted = version.page(mark)
         let end = min(wanted.upperBound, version.journalStart.length + version.bytesMissing)
         var page = ByteBufferAllocator().buffer(capacity: wanted.count)
-        // A page ends early where a run is missing. Its reader verifies the checksum of the whole journal.
+        // A page ends early where a run is missing. That is safe, because the requester verifies the checksum of the
+        // whole journal.
         _ = try self.readRuns(of: name, from: wanted.lowerBound, to: end, into: &page)
-        // Without the record's own entries, the reader of a busy journal might never reach its end.
+        // Add the latest entries, which are in the record itself. Otherwise a reader of a busy journal might never
+        // reach its end.
         if wanted.lowerBound + page.readableBytes == end,
             let rest = version.value.getSlice(at: version.value.readerIndex, length: wanted.upperBound - end)
         {
@@ -110,7 +112,7 @@ extension LevelDBEngine {
     /// Applies `transform` to the end offset and the stored value of each run that `runs(of:from:to:in:)` selects.
     ///
     /// Near a damaged block, only the runs that a lookup confirms are returned, and a reader notices the missing ones
-    /// by their offsets. If all were refused, a journal would remain corrupt after every heal.
+    /// by their offsets. If all runs were refused, the journal would remain corrupt even after it was repaired.
     func mapRuns<Run>(
         of name: ObjectName, from start: Int, to end: Int, in view: StoreView? = nil,
         _ transform: (Int, UnsafeRawBufferPointer) -> Run?
@@ -129,7 +131,7 @@ extension LevelDBEngine {
             return runEnd < end ? .next : .end
         }
         if let view {
-            // A view remembers damage, and is then rejected as a whole.
+            // No check for damage is needed here. A view records any damage, and is then rejected as a whole.
             view.scan(from: first, visit)
             return runs
         }

@@ -74,15 +74,16 @@ extension LevelDBEngine {
         return try self.isIndexed(found, for: place.name) ? found : nil
     }
 
-    /// Whether the index assigns `place` to the object `name`. A damaged value may refer to the place of another
-    /// object.
+    /// Whether the index of value files assigns `place` to the object `name`. A damaged LevelDB value may refer to the
+    /// location of another object's record.
     func isIndexed(_ place: ValuePlace, for name: ObjectName) throws(StorageFailure) -> Bool {
         guard case .value(let entry) = try self.stored(place.key), let known = ValuePlace.entry(place.key, entry)
         else { return false }
         return known.place == place && known.token == name.token
     }
 
-    /// The places in a file that the index lists, in the order of offsets. Returns nil if that part of the index is damaged.
+    /// The locations of the live records in a value file, sorted by offset. Returns nil if that part of the index is
+    /// damaged.
     func places(inFile number: UInt64) throws(StorageFailure) -> [ValuePlace]? {
         let start = ValuePlace(file: number, offset: 0, length: 0).key
         let prefix = start.readableBytesView.dropLast(MemoryLayout<UInt64>.size)

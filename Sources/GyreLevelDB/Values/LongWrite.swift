@@ -23,7 +23,7 @@ enum LongWrite: Sendable {
     indirect case change(Change)
     /// The hint that the request wants to drop.
     case hint(StoredRecord)
-    /// The runs of the objects that the request wants to remove.
+    /// The runs (separately stored journal entries) of the objects that the request removes.
     case removal([ObjectName: [ObsoleteRun]])
     /// The objects in the range of a listing that were found intact, including their runs.
     case listing(verified: Set<ObjectName>)
@@ -63,11 +63,12 @@ struct LongWritePreparer: ~Copyable {
         }
     }
 
-    /// Call this once the request is committed. Until then, its value file is not swept, because LevelDB has not
-    /// indexed the new contents.
+    /// Call this once the request is committed. Until then, no space is freed in its value file, because LevelDB has
+    /// not indexed the new contents.
     mutating func end() { self.values.end() }
 
-    /// Like the writer, this prefers the cache, which may still have a record that is damaged on disk.
+    /// Reads the record at `place`. Like the writer, it prefers the cache, which may still have a record that is
+    /// damaged on disk.
     private func storedRecord(_ place: RecordPlace) throws(StorageFailure) -> StoredRecord {
         if place.target == nil, let stored = self.engine.cache.storedRecord(place.name) { return stored }
         var scratch = ByteBuffer()

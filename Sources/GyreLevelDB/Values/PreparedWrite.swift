@@ -9,7 +9,7 @@ import NIOCore
 /// This is only an optimization. If the writer finds a different record, it decides again, and the prepared record
 /// becomes garbage.
 struct PreparedWrite {
-    /// The value that LevelDB returned, or nil if `stored` is the result of an earlier write in the same piece.
+    /// The value that LevelDB returned, or nil if `stored` is the result of an earlier write in the same batch.
     let storedValue: LevelDBEngine.StoredValue?
     let stored: StoredRecord
     let decision: RecordDecision
@@ -29,7 +29,7 @@ struct PreparedWrite {
 /// Performs the slow parts of large writes ahead of the writer: reading, copying, hashing and disk I/O. Confined to its
 /// thread.
 struct WritePreparer: ~Copyable {
-    /// The records that a piece replaces stay in memory until its commit. Beyond this many bytes, the remaining writes
+    /// The records that a batch replaces stay in memory until its commit. Beyond this many bytes, the remaining writes
     /// are left to the writer.
     private static let storedBytesMax = 32 << 20
 
@@ -74,8 +74,8 @@ struct WritePreparer: ~Copyable {
         return prepared
     }
 
-    /// Call this once the piece is committed. Until then, its value file is not swept, because LevelDB has not indexed
-    /// the new contents.
+    /// Call this once the batch is committed. Until then, no space is freed in its value file, because LevelDB has not
+    /// indexed the new contents.
     mutating func end() { self.values.end() }
 
     private func find(_ place: RecordPlace) throws(StorageFailure) -> (LevelDBEngine.StoredValue?, StoredRecord) {
@@ -86,7 +86,8 @@ struct WritePreparer: ~Copyable {
         return (stored, try self.engine.record(value, of: place.name, at: key))
     }
 
-    /// A journal is left to the writer, which postpones it if it is long. Here it would delay all other large writes.
+    /// Whether the request writes a journal. Preparing it here would delay all other large writes, so it is left to the
+    /// writer, which postpones it if it is long.
     private static func bringsJournal(_ request: StorageRequest) -> Bool {
         switch request {
         case .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _)),

@@ -3,7 +3,8 @@ import GyreCausality
 import GyreStorage
 import NIOCore
 
-/// The entries of a journal that a write makes obsolete.
+/// The entries of a journal that a write makes obsolete. All but the latest entries of a journal are stored apart from
+/// its record, in immutable parts called runs.
 struct ObsoleteEntries {
     /// The offsets of the obsolete entries. The runs that end within this range or at its end are removed.
     let range: Range<Int>
@@ -32,7 +33,8 @@ struct ObsoleteEntries {
         self.endsJournal = false
     }
 
-    /// Whether `next` may contain the journal, so that the write must be decided again with all entries.
+    /// Whether `next` may still need the journal's entries. If so, the write must be computed again from the whole
+    /// journal.
     func mayBePart(of next: ObjectRecord, mayKeepValue: Bool) -> Bool {
         self.endsJournal && (next.versionCount > 1 || mayKeepValue)
     }
@@ -41,9 +43,9 @@ struct ObsoleteEntries {
 /// A run that is in the store and is about to be removed.
 struct ObsoleteRun: Sendable {
     let key: ByteBuffer
-    /// The length of its value in LevelDB.
+    /// The length of the run's value in LevelDB.
     let valueBytes: Int
-    /// Nil unless its entries are in a value file.
+    /// The location of the run's entries in a value file, or nil if they are in LevelDB.
     var place: ValuePlace?
 }
 
@@ -52,9 +54,9 @@ struct NewRun: Sendable {
     /// The key, followed by the value.
     let keyAndValue: ByteBuffer
     let keyBytes: Int
-    /// The length of its entries.
+    /// The length of the run's entries.
     let entryBytes: Int
-    /// Nil unless its entries have been written to a value file.
+    /// The location of the run's entries in a value file, or nil if they are in `keyAndValue`.
     let place: ValuePlace?
 }
 
@@ -84,7 +86,8 @@ extension ValueWriter {
     /// those entries.
     private static let keptBytesMost = 12 << 10
 
-    /// A run is freed only when its journal has dropped all of it, so those of a large journal are kept short.
+    /// The maximum size of a run of a large journal. Runs are kept short, because a run is freed only when all its
+    /// entries are obsolete.
     private static let largeRunBytesMax = 1 << 20
 
     /// Moves the earlier entries of a journal from `record`, which replaces `stored`, into runs. A run of more than

@@ -5,7 +5,7 @@ import GyreSystem
 import NIOCore
 import Synchronization
 
-/// A value file that is open for appending. Only the author that has borrowed it may write.
+/// A value file that is open for appending. Only the thread that has borrowed it (`ValueFiles.Author`) may write.
 struct ValueFile {
     /// Records are aligned to blocks, so that the space of each can be freed separately.
     static let blockBytes: UInt64 = 4_096
@@ -18,8 +18,9 @@ struct ValueFile {
 
 /// The value files, which store large records outside LevelDB. docs/internals/storage.md explains why.
 ///
-/// Authors append, any thread may read, and the `gyre-space` thread frees replaced records. LevelDB stores the location
-/// of each record. Sendable: one lock protects the state, and it is never held during a system call.
+/// `Author` threads append, any thread may read, and the `gyre-space` thread *sweeps* files, which frees the space of
+/// replaced records. LevelDB stores the location of each record. Sendable: one lock protects the state, and it is never
+/// held during a system call.
 final class ValueFiles: Sendable {
     /// A thread that appends records. Each author has its own file.
     enum Author { case writer, preparer, longPreparer }
@@ -34,7 +35,7 @@ final class ValueFiles: Sendable {
         fileprivate var stepBytes: Int { self == .steady ? 128 << 10 : 512 << 10 }
     }
 
-    /// While it exists, no space is freed in the files that a view may refer to.
+    /// While a pin exists, no space is freed in the files that its `StoreView` may refer to.
     final class Pin: Sendable {
         private let files: ValueFiles
 
@@ -272,8 +273,8 @@ final class ValueFiles: Sendable {
 
     // MARK: - Space
 
-    /// The files that are due for a sweep, and the bytes that recently became garbage in each. They are no longer
-    /// written to.
+    /// Returns the files that are due for a sweep, and the bytes that recently became garbage in each. No author
+    /// appends to these files any more.
     func due() -> [(number: UInt64, lost: UInt64)] {
         let (due, ended) = self.state.withLock { state -> ([(UInt64, UInt64)], [ValueFile]) in
             var due: [(UInt64, UInt64)] = []

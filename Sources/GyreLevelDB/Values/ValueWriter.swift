@@ -3,7 +3,7 @@ import GyreStorage
 import NIOCore
 
 /// Writes the large records of one commit to a value file, and tracks the records that the commit makes obsolete.
-/// Confined to its author's thread.
+/// Confined to the thread of its `ValueFiles.Author`.
 struct ValueWriter: ~Copyable {
     private let files: ValueFiles
     private let author: ValueFiles.Author
@@ -22,13 +22,13 @@ struct ValueWriter: ~Copyable {
         self.author = author
     }
 
-    /// Adds a record that another author has written and synced to the current commit.
+    /// Adds a record to the current commit. Another thread has already written and synced it.
     mutating func adopt(_ found: ValuePlace, at place: RecordPlace) {
         self.places[place] = found
         self.bytes += Int(found.length)
     }
 
-    /// Adds a run that another author has written and synced to the current commit.
+    /// Adds a run of journal entries to the current commit. Another thread has already written and synced it.
     mutating func adopt(run found: ValuePlace) { self.bytes += Int(found.length) }
 
     /// Writes a record and returns its location.
@@ -62,7 +62,7 @@ struct ValueWriter: ~Copyable {
     /// Finishes the commit's writes to the value file. Call this before their locations are written to LevelDB.
     mutating func flush(isSynced: Bool) throws(StorageFailure) {
         guard let file = self.file else {
-            // A sync of LevelDB's log covers earlier commits too.
+            // Syncing LevelDB's log makes earlier commits durable too, so their values must be synced first.
             if isSynced { try self.sync() }
             return
         }
@@ -72,7 +72,7 @@ struct ValueWriter: ~Copyable {
     /// Whether the current commit adds or replaces a record in a value file.
     var hasChanges: Bool { self.file != nil || self.bytes > 0 || !self.garbage.isEmpty }
 
-    /// Returns the file and reports the garbage. Call this once the commit is in LevelDB.
+    /// Gives the borrowed file back to `ValueFiles` and reports the garbage. Call this once the commit is in LevelDB.
     mutating func end() {
         guard self.hasChanges else { return }
         self.files.takeBack(self.file, from: self.author, garbage: self.garbage)

@@ -2,7 +2,7 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
-/// How a request changes one record, for the threads that prepare writes.
+/// The function by which a request changes one record, for the threads that prepare writes.
 struct WriteRule {
     let place: RecordPlace
     /// For a hint, the time at which it was stored.
@@ -11,7 +11,8 @@ struct WriteRule {
     private(set) var mayKeepValue = false
     let decide: (StoredRecord) -> RecordDecision
 
-    /// Nil for a request that does not change exactly one record, and for a heal, whose rule depends on the disk.
+    /// Returns nil for a request that does not change exactly one record, and for `heal`, which has its own initializer
+    /// because it must read the disk.
     init?(_ request: StorageRequest) {
         switch request {
         case .update(_, let name, let update):
@@ -40,7 +41,8 @@ struct WriteRule {
         }
     }
 
-    /// The rule for healing `stored` with `record`. `isCommitted` is false if the current commit has written `stored`.
+    /// Creates the rule for repairing `stored`, which may be corrupt, with `record`. `isCommitted` is false if the
+    /// current commit has written `stored`.
     init(
         healing stored: StoredRecord, of name: ObjectName, with record: ByteBuffer, isCommitted: Bool,
         in engine: LevelDBEngine
