@@ -18,7 +18,7 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
 
     private struct Key: Hashable, Comparable {
         let name: String
-        /// UTF-8. As strings, two labels that differ only in their Unicode normalization would be equal.
+        /// The labels in UTF-8. As strings, two labels that differ only in their Unicode normalization would be equal.
         let labels: [UInt8]
 
         static func < (a: Self, b: Self) -> Bool {

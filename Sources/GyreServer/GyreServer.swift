@@ -130,7 +130,7 @@ package final class GyreServer: Sendable {
                 mayRead: { bytes in
                     if bytes > MemoryBudget.shortAnswerBytes {
                         unseen.count(bytes)
-                        // This is queued after the replies themselves.
+                        // This runs after the replies, so their bytes are released only once the loop has handled them.
                         inbox.submit { unseen.give(bytes) }
                     }
                     return unseen.left > 0

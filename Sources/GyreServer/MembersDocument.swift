@@ -6,14 +6,14 @@ import NIOCore
 /// The on-disk encoding of the member list: one `membership` frame, with the usual checksum and version byte
 /// (docs/internals/wire.md).
 enum MembersDocument {
-    /// Returns nil if the members do not fit into a frame, which the membership limits rule out.
+    /// Encodes the members. Returns nil if they do not fit into a frame, which the membership limits rule out.
     static func encoded(_ members: [MemberRecord]) -> ByteBuffer? {
         var buffer = ByteBuffer()
         do { try FrameEncoder.encode(.membership(.state(members)), into: &buffer) } catch { return nil }
         return buffer
     }
 
-    /// Returns nil if the document is damaged. The node then fetches the members from the seeds again.
+    /// Decodes the members. Returns nil if the document is damaged. The node then fetches the members from the seeds.
     static func decoded(_ document: ByteBuffer) -> [MemberRecord]? {
         var decoder = FrameDecoder(handshakeDone: true)
         decoder.append(document)

@@ -115,8 +115,8 @@ extension NodeShell {
             metadata: ["token": "\(name.token)"])
     }
 
-    /// Logs the strict-mode note of `gyre join` when this node enters the ring, because a node usually joins without
-    /// that command.
+    /// When this node enters the ring, logs the advice about `strict-redis` that `gyre join` prints. A node usually
+    /// joins without that command.
     private func logStrictnessAfterJoin() {
         let owners = self.node.ring.members
         let isOwner = owners.contains { $0.node == self.identity.node }

@@ -4,19 +4,19 @@ import GyreRedis
 import Logging
 import NIOCore
 
-/// What the shell does when the health of its node changes.
+/// Reacts to changes in the node's health.
 extension NodeShell {
-    /// Logs the change, and disconnects the Redis clients when the node begins to shed clients.
+    /// Logs the change, and disconnects the Redis clients when the node begins to direct clients to other nodes.
     func onHealthChange(_ health: NodeHealth) {
         let wasShedding = self.loggedHealth?.shedsClients ?? false
         self.logHealth(health)
         self.loggedHealth = health
         let closesConnections = health.shedsClients && !wasShedding
-        // The event arrives within a step of the node, which a Redis command may have caused.
+        // Defer this, because the event arrives within a step of the node, which a Redis command may have caused.
         self.loop.assumeIsolated().execute {
             guard !self.isOver else { return }
             self.readClock()
-            // Subscribers of `+switch-master` learn their new node before their connections end.
+            // Notify Sentinel clients first, so that they learn their new node before their connections close.
             self.redis.onHealthChange()
             if closesConnections { self.shedRedisClients() }
         }

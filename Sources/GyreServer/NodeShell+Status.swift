@@ -36,7 +36,7 @@ extension NodeShell {
         return report
     }
 
-    /// What the node waits for before it founds a cluster.
+    /// The seeds and the number of founders that the node waits for before it founds a cluster.
     var foundingWait: FoundingQuestion.Answer {
         guard self.node.isFounder else { return FoundingQuestion.Answer(seeds: [], foundersMin: nil) }
         return FoundingQuestion.Answer(

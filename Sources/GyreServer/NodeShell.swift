@@ -68,7 +68,7 @@ final class NodeShell {
     var regions = ShellRegions()
     /// The node and address that each inbound peer connection claims, by connection ID.
     var peerClaims: [UInt64: (node: NodeID, address: PeerAddress)] = [:]
-    /// The peer connections that were open when this node took its cluster ID, so their welcome lacked the ID.
+    /// The peer connections that were open when this node got its cluster ID, so their handshake reply lacked the ID.
     var connectionsBeforeID: Set<UInt64> = []
     /// The latest tombstone marker of each peer that arrived while an older connection from that peer was open.
     var delayedMarkers: [(node: NodeID, message: PeerMessage)] = []
@@ -145,7 +145,7 @@ final class NodeShell {
     private var longestDelay = TimeSpan.zero
     let ended: EventLoopPromise<Void>
     let serving: EventLoopPromise<Void>
-    /// Whether the first dots have been leased, or the node has stopped.
+    /// Whether the first sequence numbers for dots have been reserved on disk, or the node has stopped.
     var isServing = false
     /// Whether `serving` has been completed.
     var isReady = false
@@ -243,8 +243,8 @@ final class NodeShell {
     /// Whether the node has stopped and answers no more requests.
     var isOver: Bool { self.stop?.isComplete ?? false }
 
-    /// Starts the node and its timers. The future succeeds once the first dots are leased, because any earlier put
-    /// would be refused.
+    /// Starts the node and its timers. The future succeeds once the first sequence numbers for dots are reserved on
+    /// disk, because any earlier put would be refused.
     func start() -> EventLoopFuture<Void> {
         self.loop.preconditionInEventLoop()
         self.clock = self.clock.synchronized()
@@ -327,7 +327,7 @@ final class NodeShell {
         self.clock = self.clock.synchronized()
         if let due = self.tickIsDue { self.longestDelay = max(self.longestDelay, self.now.instant.since(due)) }
         defer { self.tickIsDue = self.now.instant.advanced(by: self.node.options.tickInterval) }
-        // Checking once a second is too slow, because a fast disk can fill the whole reserve in that time.
+        // Check the disk space at every tick, because a fast disk can fill its reserved space within a second.
         if let room = self.diskRoom?() { self.deliver(.room(room)) }
         self.deliver(.tick)
         if self.node.isDeparting, self.dismissRedisClients() { self.node.waitForClients(false) }
@@ -406,7 +406,7 @@ final class NodeShell {
         case .send(let node, let message): self.send(message, to: node)
         case .store(let request): self.store(request)
         case .persist(let members):
-            // The node expects no reply to this write, so the tag is not one of its own.
+            // The node expects no reply to this write, so it has a tag that the node never issues.
             guard let document = MembersDocument.encoded(members) else { return }
             self.store(.keep(StorageTag(rawValue: .max), document: .members, document))
         case .dial(let address): self.dial(address)

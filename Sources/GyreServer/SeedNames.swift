@@ -14,7 +14,7 @@ struct SeedNames {
     /// The addresses that the node has as seeds already.
     var known: Set<PeerAddress> = []
     var isResolving = false
-    /// The awaited seeds that were last logged, and the earliest time at which they may be logged.
+    /// The seeds that the node last logged as awaited, and the earliest time at which it may log them.
     var awaited: [PeerAddress] = []
     var reportAt = Instant.start.advanced(by: .seconds(3))
 

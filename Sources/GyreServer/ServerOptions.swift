@@ -51,7 +51,7 @@ package struct ServerOptions: Sendable {
     }
     /// The number of threads that do I/O and encryption for Redis clients. Nil selects a number that suits the machine.
     package var socketThreads: Int?
-    /// More threads would only wait for the node's event loop.
+    /// The maximum of `socketThreads`. More threads would only wait for the node's event loop.
     package static let socketThreadsMax = 32
     /// Whether a write is sent to the other owners while the local fsync is still in progress.
     package var sendsEarly = false

@@ -30,7 +30,8 @@ package struct ShellLimits: Sendable {
     package var resp = ParserLimits()
     /// How long a Redis client may leave a command unfinished without a further byte; then its connection is closed.
     package var respCommandTimeout = TimeSpan.seconds(30)
-    /// How long a Redis client whose backlog is full may read no reply before the rest of its pipeline is refused.
+    /// If a Redis client's `InputBacklog` is full and it reads no reply for this long, the rest of its pipeline is
+    /// refused.
     package var respBacklogTimeout = TimeSpan.seconds(2)
     /// How long the node keeps answering the pending commands of a Redis client that has closed its sending side.
     package var respFarewell = TimeSpan.seconds(60)
@@ -46,7 +47,7 @@ package struct ShellLimits: Sendable {
     package var connectTimeout = TimeAmount.seconds(1)
     /// How long sent bytes may stay unacknowledged by a peer's machine before the connection counts as lost.
     package var peerSilenceMilliseconds = 5_000
-    /// How long a stop waits for what is in flight.
+    /// How long a graceful stop waits for the requests in flight.
     package var drainTimeout = TimeSpan.seconds(5)
     /// The interval at which the node records on disk that it is taking part in its cluster.
     package var presenceInterval = TimeSpan.seconds(60)

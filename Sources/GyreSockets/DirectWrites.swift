@@ -19,11 +19,12 @@ package import NIOCore
 package final class DirectWrites: ChannelOutboundHandler, Outlet {
     package typealias OutboundIn = ByteBuffer
 
-    /// The channel's backpressure does not count the bytes that are buffered here, so the limit must be low.
+    /// The maximum size of a direct write. It must be low, because the channel's backpressure does not count the bytes
+    /// that are buffered here.
     private static let bytesMost = 32 << 10
 
-    /// The descriptor is valid while the channel is active. The channel closes it and becomes inactive before it calls
-    /// any handler.
+    /// The channel and its descriptor, which is valid while the channel is active. When the channel closes the
+    /// descriptor, it becomes inactive before it calls any handler.
     private var socket: (channel: any Channel, descriptor: NIOBSDSocket.Handle)?
     private var buffered: ByteBuffer?
     /// Whether the channel may have queued bytes, which a direct write must not overtake.

@@ -87,7 +87,7 @@ package final class AtomicFile {
         var status = stat()
         guard stat(path, &status) == 0 else { throw FileError("write", path) }
         let file = try AtomicFile(path, mode: 0o600, temporaryName: .random)
-        // Some file systems have no permissions to keep.
+        // Ignore a failure, because some file systems have no permissions.
         _ = fchmod(file.descriptor, status.st_mode & 0o777)
         try file.append(bytes)
         try file.commit(directorySync: .ifSupported)
@@ -157,7 +157,7 @@ package final class AtomicFile {
         if !overwrite {
             // Unlike rename, link fails if the name exists. `discard` then removes the temporary name.
             if link(self.temporaryPath, path) == 0 { return }
-            // Not every file system has hard links.
+            // Not every file system has hard links, so fall back to `rename` if the name is free.
             var status = stat()
             guard errno != EEXIST, lstat(path, &status) != 0 else { throw FileError("create", path, code: EEXIST) }
         }

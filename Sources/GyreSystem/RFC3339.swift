@@ -8,7 +8,7 @@ package import GyreBase
     import Darwin
 #endif
 
-/// Timestamps such as `2026-12-21T15:30:00.123Z` (RFC 3339). Pure functions.
+/// Formats and parses timestamps such as `2026-12-21T15:30:00.123Z` (RFC 3339).
 package enum RFC3339 {
     /// The smallest unit that is written. The remainder is truncated.
     package enum Precision {

@@ -31,7 +31,7 @@ package final class TLSClient: Sendable {
     private let certificate: (chain: String, key: String)?
     private let read = Mutex<Read?>(nil)
 
-    /// The files are not read until the first connection.
+    /// Creates a client. The files are not read until the first connection.
     ///
     /// - Parameters:
     ///   - authorities: The file of CAs that are trusted to sign node certificates, or nil for the system's CAs.

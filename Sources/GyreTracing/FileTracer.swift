@@ -64,7 +64,7 @@ package final class FileTracer: Tracer, Service {
         if let trace = TraceContext(traceparent: text) { context.trace = trace }
     }
 
-    /// Writes a `traceparent`.
+    /// Writes the `traceparent` header, if the context has a trace.
     package func inject<Carrier, Inject: Injector>(
         _ context: InstrumentationContext, into carrier: inout Carrier, using injector: Inject
     ) where Inject.Carrier == Carrier {

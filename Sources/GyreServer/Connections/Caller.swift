@@ -2,7 +2,7 @@ import GyreMessages
 
 /// The sender of requests to the node, which receives the responses. Confined to the shell's loop.
 ///
-/// It is an enum instead of a protocol, so that the native path stays free of existentials.
+/// It is an enum instead of a protocol, so that requests in Gyre's own protocol avoid the cost of existentials.
 enum Caller {
     /// A client or peer that speaks Gyre's own protocol.
     case native(InboundConnection)

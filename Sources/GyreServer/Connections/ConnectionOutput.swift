@@ -20,8 +20,8 @@ struct ConnectionOutput {
     private var countedBytes = 0
     private var isAnnounced = false
     private var hasPassed = false
-    /// The channel's unsent bytes at the last memory check, and the number of writes that will trigger another check
-    /// when they complete.
+    /// The channel's unsent bytes at the last memory check (`countMemory`), and the number of writes that will trigger
+    /// another check when they complete.
     fileprivate var pendingBytes = 0
     fileprivate var looksToCome = 0
     /// Long frames, and the output that preceded each. `bytes` is sent after all of them.
@@ -155,7 +155,7 @@ struct ConnectionOutput {
         let count = self.bytes.readableBytes
         guard count > 0, count < Self.lookBytes, !self.hasPassed else { return 0 }
         if self.handedBytes &+ count &- self.countedBytes >= Self.lookBytes {
-            // A drained outlet buffers nothing, which is equivalent to a memory check.
+            // A drained outlet buffers nothing, so the memory check that is due can be skipped.
             guard self.outlet?.isDrained == true else { return 0 }
             self.countedBytes = self.handedBytes
         }

@@ -40,7 +40,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         var isFeed = false
         /// Whether the node lists records for an older client that asked for their digests.
         let wantsDigests: Bool
-        /// Whether it is a key operation whose answer lists members.
+        /// Whether the request is a key operation that returns members of a collection.
         var returnsMembers = false
 
         /// Whether the answer is likely to carry values.

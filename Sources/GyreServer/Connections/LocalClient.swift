@@ -159,7 +159,7 @@ final class LocalCaller {
         }
     }
 
-    /// Each read for the page is submitted like any other request, so the same limits apply to it.
+    /// Reads a page of a collection's members. Each read for it goes through `submit`, so the same limits apply.
     func readPage(
         _ get: GetRequest, positions: Range<Int>, timeout: TimeSpan, _ trace: TraceContext?,
         _ promise: EventLoopPromise<Result<ValuePage, Failure>>

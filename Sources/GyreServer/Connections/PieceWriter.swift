@@ -24,7 +24,8 @@ final class PieceWriter {
 
     init(on loop: any EventLoop) { self.loop = loop }
 
-    /// The caller must write nothing else to `channel` until `done` is called, which does not happen if the connection ends first.
+    /// Writes `frame` in pieces and then calls `done`, unless the connection ends first. Until then, the caller must
+    /// write nothing else to `channel`.
     func write(
         _ frame: FrameParts, to channel: any Channel, onPiece: @escaping (_ bytes: Int) -> Void,
         then done: @escaping () -> Void

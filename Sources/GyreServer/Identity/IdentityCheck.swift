@@ -36,8 +36,8 @@ struct IdentityCheck {
     let awayMax: TimeSpan?
     /// This node's certificate, or nil if TLS is off.
     let tls: ServerTLS?
-    /// The N and Q of this start, if the directory has data but no record of them and is about to adopt them
-    /// permanently.
+    /// The N and Q with which the node was started. Set only if the directory has data but no recorded N and Q, so that
+    /// it is about to adopt these permanently.
     let firstNumbers: RingNumbers?
 
     /// Whether the node may have been away for too long, so that another node must confirm its return.
@@ -88,8 +88,8 @@ struct IdentityCheck {
         return .diskIsBehind
     }
 
-    /// Throws if no responding node uses this N and Q. Once they were recorded, the node could neither join with them
-    /// nor be restarted with others.
+    /// Throws if no responding node uses the N and Q in `firstNumbers`. If wrong numbers were recorded, the node could
+    /// neither join the cluster nor be restarted with the right ones.
     private func checkNumbers(_ reports: [StatusReport]) throws(ServerError) {
         let theirs = reports.filter { $0.cluster == self.cluster }
             .map { RingNumbers(replicas: UInt64($0.replicas), partitions: UInt64($0.partitionCount)) }

@@ -6,7 +6,7 @@ import GyreNode
 import GyreWire
 import Logging
 
-/// The cluster ID in handshakes and in the data directory. The node makes the decisions.
+/// Sends, checks and stores the cluster ID. `Node` decides which ID to use and which peers match it.
 extension NodeShell {
     /// The first frame of a connection to a peer.
     var hello: Hello {
@@ -37,7 +37,7 @@ extension NodeShell {
     /// Whether a link may be opened to the node that answered at `address`. If not, the reason is logged and kept for status.
     func isOfThisCluster(_ welcome: Welcome, at address: PeerAddress) -> Bool {
         self.deliver(.welcomed(address, welcome))
-        // The ID could not be synced.
+        // The node has stopped if the cluster ID from this welcome could not be synced to disk.
         if self.isOver { return false }
         guard let mismatch = self.node.mismatch(with: welcome) else { return true }
         self.foreignNodes.insert(welcome.node)
@@ -45,7 +45,7 @@ extension NodeShell {
         // If a foreign node answers at a member's address, that member counts as absent.
         let isReplaced =
             self.member(welcome.node) == nil && self.members.contains { $0.address == address && $0.state != .removed }
-        // Every new node is without an ID for a moment, so a seed in that state counts as one that has not started.
+        // Every new node briefly has no cluster ID, so a seed without one is treated as not yet started.
         let isNew = if case .peerHasNone = mismatch { true } else { false }
         if isNew { self.closeConnectionsBeforeID(of: welcome.node) }
         let isAbsent = isReplaced || isNew && self.member(welcome.node) == nil
@@ -60,7 +60,7 @@ extension NodeShell {
         return false
     }
 
-    /// Syncs the ID, and disconnects all nodes except `peers`. Blocks for one small file.
+    /// Syncs the cluster ID to disk, and disconnects all nodes except `peers`. This blocks to write one small file.
     func keepClusterID(_ id: ClusterID?, peers: [NodeID]) {
         do { try self.notes?.clusterID(id) } catch { return self.end("\(error)") }
         if let id {
@@ -75,8 +75,8 @@ extension NodeShell {
         self.connectionsBeforeID = Set(self.peerClaims.keys)
     }
 
-    /// Makes a peer without a cluster ID reconnect. A peer learns the ID only from a welcome, and this node sends it
-    /// nothing else until then.
+    /// Makes a peer without a cluster ID reconnect. A peer learns the ID only from the reply to its handshake, and this
+    /// node sends it nothing else until then.
     private func closeConnectionsBeforeID(of node: NodeID) {
         for connection in self.connectionsBeforeID where self.peerClaims[connection]?.node == node {
             self.connections[connection]?.close()

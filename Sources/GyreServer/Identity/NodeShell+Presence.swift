@@ -22,12 +22,12 @@ struct DirectoryNotes {
 }
 
 extension NodeShell {
-    /// Records on disk that the node is taking part in the cluster. If its return is still unconfirmed, asks its
-    /// current peers.
+    /// Records on disk that the node is taking part in the cluster. If no peer has yet confirmed that the node may
+    /// return after its absence, this asks the connected peers.
     func continuePresence() {
         guard self.isServing, self.stop == nil else { return }
         if let document = self.presence.due(at: self.now, every: self.limits.presenceInterval) {
-            // The node expects no reply to this write, so the tag is not one of its own.
+            // The node expects no reply to this write, so it has a tag that the node never issues.
             self.store(.keep(StorageTag(rawValue: .max), document: .presence, document))
         }
         guard let check = self.presence.question(), !self.links.isEmpty else { return }

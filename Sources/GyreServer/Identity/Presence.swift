@@ -10,7 +10,7 @@ import NIOCore
 struct Presence: Equatable, Sendable {
     /// The latest recorded time.
     private(set) var last: WallTime
-    /// The start of the period without a long pause between incarnations. It is never later than `last`.
+    /// Since when the node has been running, ignoring short pauses between incarnations. It is never later than `last`.
     private(set) var since: WallTime
 
     /// Creates the first record of a node.
@@ -22,7 +22,7 @@ struct Presence: Equatable, Sendable {
     /// Advances `last` to `now`. A clock that was set back changes nothing.
     mutating func note(_ now: WallTime) { self.last = max(self.last, now) }
 
-    /// Begins a new incarnation. The period continues unless the pause was longer than `pauseMax`.
+    /// Begins a new incarnation. `since` restarts if the node was down for longer than `pauseMax`.
     mutating func resume(at now: WallTime, pauseMax: TimeSpan) {
         if self.absence(from: self.last, at: now) > pauseMax { self.since = now }
         self.note(now)
@@ -57,7 +57,7 @@ struct Presence: Equatable, Sendable {
     }
 
     /// The name of the status counter that reports `since` in milliseconds since the epoch. Its value is 0 while the
-    /// node's own return is unconfirmed.
+    /// node waits for a peer to confirm that it may return.
     static let counterName = "present_since_milliseconds"
 
     /// Since when the sender of `report` has been present, or nil if the report does not say.

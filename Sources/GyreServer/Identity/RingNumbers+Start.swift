@@ -45,7 +45,7 @@ extension RingNumbers {
             replicas: UInt64(directory.ring?.replicas ?? options.replicas), partitions: UInt64(options.partitionCount))
     }
 
-    /// Both numbers as command-line flags.
+    /// N and Q as command-line flags.
     var flags: String { "--replicas \(self.replicas) --partitions \(self.partitions)" }
 
     /// Chooses N if the operator did not specify it. A member uses its recorded N, and a new node uses the N of the
@@ -67,8 +67,8 @@ extension RingNumbers {
         }
     }
 
-    /// Throws if the numbers differ from the recorded ones. A single-node cluster may increase N, because it stores
-    /// every key under any N.
+    /// Throws if N or Q differs from the recorded value. A single-node cluster may increase N, because it stores every
+    /// key under any N.
     static func check(_ options: ServerOptions, against directory: DataDirectory) throws(ServerError) {
         let wanted = RingNumbers(options, directory)
         guard directory.hasPlacement, let noted = directory.identity.numbers, noted != wanted else { return }

@@ -18,7 +18,7 @@ final class BackupMonitor {
 
     private(set) var ledger = BackupLedger()
     private var leases = BackupLeases(holders: [:], at: .start)
-    /// What the file is known to contain; nil while it is being written, or after a write has failed.
+    /// The known contents of the file. Nil while it is being written, or after a write has failed.
     private var saved: BackupState?
     private var writes = 0
     private var nextExchange = Instant.start
@@ -44,7 +44,7 @@ final class BackupMonitor {
         }
     }
 
-    /// Applies a notice, and answers once its effect is on the disk.
+    /// Applies a notice about a backup, such as its start or failure, and answers once the change is on disk.
     func take(
         _ notice: BackupNotice, _ shell: NodeShell, then: @escaping (Result<BackupNotice.Answer, Failure>) -> Void
     ) {
@@ -65,7 +65,7 @@ final class BackupMonitor {
         }
     }
 
-    /// Merges another node's ledger. If the write fails, the next exchange repeats it.
+    /// Merges another node's backup records. If writing the file fails, the next exchange of records tries again.
     func merge(_ other: BackupLedger, _ shell: NodeShell) {
         self.ledger.merge(other, at: shell.clusterTime.milliseconds)
         self.save(shell) { _ in }
@@ -114,6 +114,6 @@ final class BackupMonitor {
         }
     }
 
-    /// Waits for the writes, which must not outlast the loop or the lock of the data directory.
+    /// Waits for the pending file writes, which must end before the loop stops and the data directory is unlocked.
     func finish() { self.queue.sync {} }
 }

@@ -62,7 +62,7 @@ final class BackupNote {
         }
     }
 
-    /// Waits for the writes, which must not outlast the loop or the lock of the data directory.
+    /// Waits for the pending file writes, which must end before the loop stops and the data directory is unlocked.
     func finish() {
         self.queue.sync {}
         self.monitor.finish()

@@ -13,7 +13,7 @@ extension NodeShell {
     /// How long a member may take to list its large collections.
     private static let searchTimeoutMax = TimeSpan.seconds(2)
 
-    /// Hands a change of settings to the node, unless it would weaken a bucket that has a large collection.
+    /// Passes a change of settings to the node, unless it would make a bucket less strict that has a large collection.
     func changeStrictness(_ request: AdminRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
         let buckets = self.withNode { $0.bucketsWeakened(by: request) }
         guard !buckets.isEmpty else { return self.calls.ask(.admin(request), timeout: timeout, then: then) }
@@ -33,7 +33,8 @@ extension NodeShell {
         }
     }
 
-    /// Asks all members. One that does not respond is ignored, because the other owners have copies of its keys.
+    /// Asks all members for their large collections. A member that does not respond is ignored, because the other
+    /// owners have copies of its keys.
     private func findLargeCollections(timeout: TimeSpan, then: @escaping ([ObjectName]) -> Void) {
         let question = LargestKeysQuestion(count: LargestKeysQuestion.countMax, onlyLargeCollections: true)
         guard let request = try? question.request else { preconditionFailure("a fixed question cannot be encoded") }

@@ -36,7 +36,7 @@ extension NodeShell {
         let least = Collection.bytesMax / 100 * LargestKeysQuestion.nearLimitPercent
         let large = self.withNode { node in
             node.largeCollections(bytesLeast: least / CollectionSizes.factorMost).filter { key in
-                // A collection that may still become large is far from its limit.
+                // Skip a collection that can still switch to the higher limit of large collections.
                 key.footprint.isLargeCollection || key.footprint.kind == .list
                     || !node.collectionLimits(in: key.name.bucket).allowsLarge
             }
@@ -46,7 +46,7 @@ extension NodeShell {
         self.usage.gauges.nearLimit.record(self.usage.nearLimit.count)
     }
 
-    /// For the status report.
+    /// The status counters for large collections and for collections near their size limit.
     var usageCounters: [StatusReport.Counter] {
         let nearLimit = UInt64(self.usage.nearLimit.count)
         let states = self.withNode { $0.largeCollectionStates() }

@@ -9,8 +9,8 @@ extension NodeShell {
         self.access.records.compactMap { if case .user(let record) = $0 { record } else { nil } }
     }
 
-    /// Why the client may not have the hashes of secrets that `request` asks for. Nil if it may, or for any other
-    /// request.
+    /// Returns the reason for a refusal if `request` asks for the hashes of secrets and the client may not have them.
+    /// Otherwise it returns nil.
     ///
     /// This also applies while authentication is off. Other unauthenticated access ends when authentication is turned
     /// on, but a leaked hash can be attacked indefinitely.

@@ -2,7 +2,8 @@ import CAllocator
 
 /// Controls when freed memory is returned to the operating system.
 package enum Allocator {
-    /// `cluster/build` links jemalloc. A plain `swift build` uses the allocator of the C library.
+    /// Whether the process uses jemalloc, which `cluster/build` links. A plain `swift build` uses the C library's
+    /// allocator.
     package static var isJemalloc: Bool { gyre_has_jemalloc() }
 
     /// From now on, returns memory ten seconds after it is freed, even if the process is idle.

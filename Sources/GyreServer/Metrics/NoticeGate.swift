@@ -57,7 +57,8 @@ extension NodeShell {
     func noticeDamage(_ damage: String?) {
         guard let damage, damage != self.notices.damage else { return }
         self.notices.damage = damage
-        // This runs once a second, and must not be suppressed by notices about connections.
+        // Bypass the rate limit, so that notices about connections cannot suppress this line. It runs only once a
+        // second.
         self.log.warning(
             "a file in the store is corrupt; run 'gyre status' for advice", metadata: ["reason": "\(damage)"])
     }

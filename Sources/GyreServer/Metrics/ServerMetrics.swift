@@ -191,7 +191,7 @@ struct ServerMetrics {
 
     private mutating func handLatencies(_ counters: ShellCounters) {
         for index in counters.answered.latencies.indices where counters.answered.latencies[index].count > 0 {
-            // Most pairs never occur, so their histograms are created on first use.
+            // Most combinations of operation and outcome never occur, so their histograms are created on first use.
             let feed =
                 self.latencies[index]
                 ?? HistogramFeed("gyre_request_duration_seconds", Self.places[index], .latencies)

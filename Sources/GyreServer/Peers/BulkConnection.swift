@@ -6,8 +6,8 @@ import GyreTLS
 import GyreWire
 import NIOCore
 
-/// A second connection to the peer of a link, for long messages. To the peer, it looks like an ordinary link. Confined
-/// to the shell's loop.
+/// A second connection to the peer of a `PeerLink`, for long messages. To the peer, it looks like an ordinary link.
+/// Confined to the shell's loop.
 final class BulkConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -28,7 +28,7 @@ final class BulkConnection: ChannelInboundHandler {
     private var decoder = FrameDecoder()
     private var security = ConnectionSecurity(isEncrypted: false)
     private var handshakeTimer: Scheduled<Void>?
-    /// Nil unless it is connected.
+    /// The channel, or nil while there is no connection.
     private(set) var channel: (any Channel)?
 
     init(link: PeerLink, to node: NodeID, shell: NodeShell, sender: BulkSender) {
@@ -56,7 +56,7 @@ final class BulkConnection: ChannelInboundHandler {
         self.channel?.close(mode: .output, promise: nil)
     }
 
-    /// Closes the connection without telling the sender.
+    /// Closes the connection without notifying the `BulkSender`.
     func abandon() {
         self.phase = .closed
         self.handshakeTimer.take()?.cancel()
@@ -117,7 +117,8 @@ final class BulkConnection: ChannelInboundHandler {
         self.sender.onOpened()
     }
 
-    /// Why the reply to the handshake does not come from the peer that the link was checked against; nil if it does.
+    /// Checks that the handshake reply comes from the same peer as the link's. Returns the reason for rejecting it, or
+    /// nil.
     private func objection(to frame: Frame) -> String? {
         if case .helloReply(.refused(let reason)) = frame { return reason }
         guard case .helloReply(let reply) = frame, let welcome = reply.accepted else {

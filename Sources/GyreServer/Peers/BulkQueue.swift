@@ -2,10 +2,11 @@ import GyreBase
 import GyreMessages
 import NIOCore
 
-/// The long messages for one peer, and the short ones that must not overtake them. Pure value.
+/// The long messages for one peer, and the short ones that must not overtake them.
 ///
-/// A short message waits if it concerns the same key or transaction as an earlier message that the peer has not read yet. A
-/// marker waits for all earlier messages. See docs/internals/wire.md#long-frames for the reasons.
+/// A short message waits if it concerns the same key or transaction (its *subject*) as an earlier message that the peer
+/// has not read yet. A marker of tombstone collection waits for all earlier messages. See
+/// docs/internals/wire.md#long-frames for the reasons.
 struct BulkQueue {
     private enum Subject: Hashable {
         case key(ObjectName)
@@ -75,7 +76,8 @@ struct BulkQueue {
         return released
     }
 
-    /// Renewals have no subject, because they keep a lock alive during the transfer.
+    /// The keys and the transaction that `message` concerns. A lock renewal has none, because it must not wait: it
+    /// keeps the lock alive while a long message is sent.
     private static func subjects(of message: PeerMessage) -> [Subject] {
         switch message {
         case .replicate(_, let name, _, _, _), .fetch(_, let name, _), .fetchTail(_, let name, _),

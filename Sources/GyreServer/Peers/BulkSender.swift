@@ -10,12 +10,12 @@ import NIOCore
 /// The connection is opened for a long message and closed after it. The peer closes its side once it has read everything,
 /// which releases the short messages that had to wait. Confined to the shell's loop.
 final class BulkSender {
-    /// The maximum number of messages per connection, because their subjects are remembered until it is closed.
+    /// The maximum number of messages per connection. `BulkQueue` remembers their keys until the connection is closed.
     private static let messagesPerConnectionMax = 16
     /// After a failed dial, long messages use the link itself for this long.
     private static let redialDelay = TimeSpan.seconds(10)
-    /// The number of remembered tags. It far exceeds the number of long forwards that can be sent before the node
-    /// retries the first.
+    /// The maximum length of `forwardTags`. It far exceeds the number of long forwarded requests that can be sent
+    /// before the node retries the first.
     private static let forwardTagsMax = 1_024
 
     private let shell: NodeShell
@@ -25,7 +25,7 @@ final class BulkSender {
     private var link: PeerLink?
     private var queue = BulkQueue()
     private var values: WaitingValues
-    /// The tags of the last long forwards that were accepted.
+    /// The tags of the most recent long forwarded requests that `send` accepted.
     private var forwardTags = CircularBuffer<UInt64>()
     private var connection: BulkConnection?
     /// Whether a dial, a write or a close is in progress. Its completion calls `advance`.
@@ -69,8 +69,8 @@ final class BulkSender {
         return true
     }
 
-    /// Remembers a forward, and returns whether it was accepted before. A repetition must not be sent: a new connection may
-    /// reach a restarted peer, which would not recognize the write and would apply it twice.
+    /// Remembers a forwarded request, and returns whether it was accepted before. A retry must not be sent: a new
+    /// connection may reach a restarted peer, which would not recognize the write and would apply it twice.
     private func isRepeatedForward(_ message: PeerMessage) -> Bool {
         if case .traced(_, let inner) = message { return self.isRepeatedForward(inner) }
         guard case .forward(let tag, _, _) = message else { return false }
@@ -127,7 +127,7 @@ final class BulkSender {
 
     private func onPiece(_ bytes: Int) {
         self.shell.counters.sentBytes &+= UInt64(bytes)
-        // The frame counts as unsent until `onWritten`, which lets the next waiting value in.
+        // Keep `frameBytes` above zero until `onWritten`, which queues the next of the waiting `values`.
         self.frameBytes = max(1, self.frameBytes - bytes)
         self.countMemory()
     }
@@ -148,16 +148,16 @@ final class BulkSender {
 
     // MARK: - The connection
 
-    /// The peer has welcomed the connection.
+    /// Called when the peer has accepted the handshake.
     func onOpened() { self.advance() }
 
-    /// The peer has read everything, and has closed its side.
+    /// Called when the peer has read everything and has closed its side.
     func onFinished() {
         self.connection = nil
         self.advance()
     }
 
-    /// The connection could not be opened, so nothing was sent over it.
+    /// Called when the connection could not be opened, so nothing was sent over it.
     func onDialFailed(_ reason: String) {
         guard let link = self.link else { return }
         self.shell.notice(
@@ -167,7 +167,7 @@ final class BulkSender {
         self.onFinished()
     }
 
-    /// The connection has ended, and messages may be lost. The node learns that from the end of the link.
+    /// Called when the connection has failed. It closes the link, which tells the node that messages may be lost.
     func onBroken() { self.link?.close() }
 
     /// Drops all messages, because the link has ended.

@@ -8,8 +8,8 @@ import NIOPosix
 
 /// Records why dials fail, for the status report.
 extension NodeShell {
-    /// The maximum number of recorded addresses. At the limit all are cleared, and the relevant ones fail again within
-    /// seconds.
+    /// The maximum number of recorded addresses. At the limit all are cleared. Those that are still being dialed are
+    /// recorded again within seconds.
     private static let dialFaultsMax = 2 * MembershipOptions.membersMax
     /// Reasons are truncated, because they may come from another process.
     private static let reasonCharactersMax = 300

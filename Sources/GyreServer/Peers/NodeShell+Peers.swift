@@ -35,7 +35,7 @@ extension NodeShell {
         older?.close()
     }
 
-    /// Called once a second.
+    /// Redials peers that claim a new address, and resolves the seeds again. Called once a second.
     func continueDials() {
         self.foreignNodes = []
         self.dialClaims()
@@ -104,7 +104,8 @@ extension NodeShell {
     /// Whether a peer has several inbound connections. An older one may then still carry unread messages.
     private func hasSeveralConnections(of node: NodeID) -> Bool { self.peerClaims.values.count { $0.node == node } > 1 }
 
-    /// Delivers the delayed markers once all earlier messages from their peers have been delivered.
+    /// Delivers each delayed marker of tombstone collection once all earlier messages from its peer have been
+    /// delivered.
     func releaseMarkers() {
         for (node, message) in self.delayedMarkers where !self.hasSeveralConnections(of: node) {
             self.deliver(.peer(node, message))

@@ -166,7 +166,8 @@ final class PeerLink: ChannelInboundHandler {
         self.isExplained = true
     }
 
-    /// A server that accepts the connection but sends no reply may be Redis, which waits for the end of a line.
+    /// Records a handshake timeout. A server that accepts the connection but sends no reply may be a Redis listener,
+    /// which waits for the end of a line.
     private func explainTimeout() {
         guard self.context != nil, self.shell.member(at: self.address) == nil else {
             return self.explain(.silent, "no response")
@@ -230,7 +231,7 @@ final class PeerLink: ChannelInboundHandler {
         self.shell.linkOpened(self, to: node)
     }
 
-    /// Drops the buffered messages and closes the link, unless they belong to one of `peers`.
+    /// Closes the link unless its peer is one of `peers`, and drops the messages that are buffered for any other node.
     func disconnect(unlessTo peers: [NodeID]) {
         if let node = self.early.node, !peers.contains(node) {
             self.dropEarly()

@@ -2,7 +2,7 @@ import GyreMessages
 import NIOCore
 
 extension PeerMessage {
-    /// The bytes of the records and values that it carries.
+    /// The size of the records and values in the message.
     var recordBytes: Int {
         switch self {
         case .replicate(_, _, let record, _, _), .hint(_, _, _, let record), .fetched(_, .record(let record), _):
@@ -17,7 +17,7 @@ extension PeerMessage {
         }
     }
 
-    /// Whether it belongs to a client's request or to membership, and carries no long value.
+    /// Whether the message belongs to a client's request or to membership, and carries no long value.
     var isShort: Bool {
         switch self {
         case .replicate, .hint, .forward, .forwarded, .fetched, .transaction, .replicated, .fetch, .fetchTail,
@@ -30,7 +30,7 @@ extension PeerMessage {
 }
 
 extension ClientResponse {
-    /// The bytes of the records that it carries.
+    /// The size of the records in the response.
     var recordBytes: Int {
         switch self {
         case .found(let record): record.readableBytes
@@ -42,7 +42,7 @@ extension ClientResponse {
 }
 
 extension TransactionMessage {
-    /// The records that it prepares.
+    /// The records that the message asks its receiver to prepare.
     var records: [NamedRecord] {
         switch self {
         case .prepare(_, _, let records, _): records

@@ -23,7 +23,7 @@ struct WaitingValues {
 
     var isEmpty: Bool { self.values.isEmpty }
 
-    /// Returns false if there is no room for the value.
+    /// Queues the value for the reply to `tag`. Returns false if there is no room for it.
     mutating func append(_ record: ByteBuffer, tag: UInt64, at now: Instant) -> Bool {
         guard self.bytes < self.bytesGranted || self.memory.left > self.memory.most / 2,
             now.since(self.values.first?.since ?? now) < Self.waitMost

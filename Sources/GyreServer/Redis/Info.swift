@@ -139,7 +139,7 @@ struct Info {
         ]
     }
 
-    /// `CONFIG RESETSTAT`.
+    /// Runs `CONFIG RESETSTAT`.
     func resetStatistics() -> Reply {
         self.shell.counters.infoBaseline = InfoTotals(self.shell.counters)
         self.shell.redis.statistics.reset()

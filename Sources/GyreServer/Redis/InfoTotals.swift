@@ -1,4 +1,4 @@
-/// The counters in the Stats section of `INFO`, at one moment. Pure value.
+/// The counters in the Stats section of `INFO`, at one moment.
 struct InfoTotals {
     var connections: UInt64 = 0
     var refusedConnections: UInt64 = 0

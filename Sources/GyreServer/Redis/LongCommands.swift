@@ -6,8 +6,8 @@ import NIOCore
 /// Otherwise, 32 clients that start long commands together would block the event loop for 30 ms per iteration. The
 /// native protocol is not throttled, because small requests follow large ones on the same connection.
 final class LongCommands {
-    /// The bytes of each command that are read without throttling. It is also the budget per step for all long commands
-    /// together.
+    /// The bytes of each command that are read without throttling. All throttled commands together may also read this
+    /// much in each `step` of time.
     static let stepBytes = 256 << 10
     private static let step = TimeSpan.milliseconds(1)
     /// Throttling stays active for this long after a short command, because more are likely to follow.

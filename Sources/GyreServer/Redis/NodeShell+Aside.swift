@@ -4,9 +4,9 @@ import NIOCore
 import Synchronization
 
 extension NodeShell {
-    /// Runs one job at a time, because each may use hundreds of MiB.
+    /// The queue for slow work outside the loop. It runs one job at a time, because each may use hundreds of MiB.
     private static let aside = DispatchQueue(label: "gyre.collections")
-    /// Frames have a queue of their own, because a job on a collection can take seconds.
+    /// The queue for encoding long frames. It is separate from `aside`, where a job on a collection can take seconds.
     private static let frames = DispatchQueue(label: "gyre.frames")
 
     func doAside<Result: Sendable>(_ work: @escaping @Sendable () -> Result, then: @escaping (Result) -> Void) {

@@ -176,7 +176,7 @@ extension RedisConnection {
         self.change(name, [.remove], isNew: false) { failure in
             guard let failure else { return self.delete(names.dropFirst(), deleted: deleted + 1, then: then) }
             guard deleted > 0, case .error(let text) = failure else { return then(failure) }
-            // Other error codes, such as OVERLOADED, promise that the command had no effect.
+            // Reply with ERR, because other error codes, such as OVERLOADED, promise that the command had no effect.
             let progress = "deleted \(deleted) of \(deleted + names.count) users, then failed at \(name)"
             then(.error("ERR \(progress):\(text.drop { $0 != " " })"))
         }

@@ -30,7 +30,8 @@ extension RedisConnection {
         string: "-OVERLOADED the pipeline exceeds the node's --memory limit, so this command was not run; "
             + "send fewer commands before reading replies\r\n")
 
-    /// Counts whole mebibytes, so that a trickle of input cannot keep a backlog in memory indefinitely.
+    /// The whole mebibytes received so far. Less does not count as progress, so that a trickle of input cannot keep a
+    /// backlog in memory indefinitely.
     var inputProgress: Int { self.overflow == nil ? self.receivedBytes >> 20 : 0 }
 
     /// Whether the connection may stay paused until the client reads its replies. Other pauses end without the client's
@@ -40,8 +41,8 @@ extension RedisConnection {
         return !self.isWritable || self.client.isPaused || self.isAnswered && !self.waitsForTurn
     }
 
-    /// The limit of this connection's backlog. Backlogs leave a quarter of the memory free, and each also leaves as
-    /// much for other clients as it uses.
+    /// The size limit of this connection's backlog. All backlogs together leave a quarter of the memory budget free.
+    /// Beyond that, each backlog leaves as much memory for other clients as it uses.
     private var backlogBytesMax: Int {
         max(Reservation.freeBytes, self.shell.memory.left - self.shell.memory.most / 4)
     }
@@ -69,7 +70,8 @@ extension RedisConnection {
 
     // MARK: - Overflow
 
-    /// A full backlog only slows down a client that reads while it sends. Any other client would wait forever.
+    /// Refuses the rest of the pipeline if the backlog stays full and the client reads no replies. Such a client would
+    /// otherwise wait forever, whereas a client that reads while it sends is only slowed down.
     private func watchFullBacklog() {
         guard let context = self.context else { return }
         let watch = self.backlogWatch ?? StallWatch()

@@ -35,7 +35,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     var isReadingPaused = false
     /// Whether the socket is read, which can continue while `isReadingPaused`.
     var isReceiving = true
-    /// The input that follows the parser's. It is empty unless `isReadingPaused`.
+    /// The received bytes that have not been passed to `parser` yet. It is empty unless `isReadingPaused`.
     var backlog: InputBacklog
     var backlogWatch: StallWatch?
     var overflow: Overflow?
@@ -203,7 +203,8 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
         return client.requests.bytes < self.shell.limits.requestBytesPause && replyBytes < room
     }
 
-    /// This excludes replies that wait for an earlier reply, because `Client` accounts for them.
+    /// The size of the buffered replies. Replies that wait for an earlier reply are excluded, because `Client` counts
+    /// them.
     var answerBytes: Int { self.output.bytes.readableBytes }
 
     /// Starts the received commands for as long as the limits allow.

@@ -52,7 +52,7 @@ extension NodeShell {
         }
     }
 
-    /// Why a handshake that claims to come from another region is refused, or nil if it is accepted.
+    /// Checks a handshake that claims to come from another region. Returns the reason for refusing it, or nil.
     func objection(toRegion hello: Hello, _ security: ConnectionSecurity) -> String? {
         guard hello.cluster == self.identity.cluster else {
             return
@@ -65,8 +65,8 @@ extension NodeShell {
     /// The region that this node reports to its peers.
     var memberRegion: String? { self.node.regionName.isEmpty ? self.regions.firstMet : self.node.regionName }
 
-    /// Why a node of `region` cannot be a peer, or nil if it can. Each node checks this before it sends the other any
-    /// message.
+    /// Returns a refusal if `node` belongs to a different region than this node, and otherwise nil. Each node checks
+    /// this before it sends the other any message.
     func refusal(of node: NodeID, in region: String, at address: PeerAddress) -> SettingsRefusal? {
         self.regions.firstMet = self.memberRegion ?? region
         guard let local = self.memberRegion, local != region else { return nil }
@@ -105,7 +105,7 @@ extension NodeShell {
         }
     }
 
-    /// For `INFO replication`.
+    /// The lines about regions in `INFO replication`.
     var regionLines: [String] {
         let links = self.node.linkFigures
         guard !self.node.regionName.isEmpty else { return [] }

@@ -143,7 +143,7 @@ final class RegionLink: ChannelInboundHandler {
         self.isOver = true
         self.flush()
         self.context.take()?.close(promise: nil)
-        // The audit log looks up the address while the node handles the end of the connection.
+        // Unregister the link last, because the audit log looks up its address while the node handles the close.
         defer { self.shell.regions.links[self.number] = nil }
         guard !self.shell.isOver else { return }
         let failed = self.decoder.isInHandshake ? self.dialled : nil

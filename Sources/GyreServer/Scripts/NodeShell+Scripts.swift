@@ -106,7 +106,7 @@ extension NodeShell {
                 let result = ScriptRun.run(session, in: world, by: process, kill: kill)
                 let elapsed = TimeSpan(nanoseconds: (NIODeadline.now() - beganAt).nanoseconds)
                 sequence.finish(session, with: result, elapsed: elapsed)
-                // Other clients wait for one script, not for a whole sequence.
+                // Give up the process, so that other clients wait for one script and not for a whole sequence.
                 if processes.hasWaitingJobs { break }
             }
             processes.setSession(nil, ofJobWith: kill)

@@ -113,7 +113,8 @@ final class ScriptProcess: @unchecked Sendable {
         }
     }
 
-    /// Receives one message. The two sides alternate, so all available bytes belong to that message.
+    /// Receives one message. The node and the process take turns to send, so all available bytes belong to that
+    /// message.
     func receive(look: () throws(Trouble) -> Void) throws(Trouble) -> Message {
         var count = 0
         while count < Self.headBytes { count += try self.read(into: .init(rebasing: self.scratch[count...]), look) }

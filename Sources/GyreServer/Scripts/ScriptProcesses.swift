@@ -26,8 +26,7 @@ final class ScriptProcesses: Sendable {
     private static let processBytes = 128 << 20
     /// The number of extra idle processes that are kept, so that alternating users need no new process.
     private static let spareCount = 8
-    /// `SCRIPT KILL` spares scripts that have run for less time, because they are not the long-running script that it
-    /// targets.
+    /// `SCRIPT KILL` stops only scripts that have run at least this long, so that it spares unrelated short scripts.
     private static let busyAfter = TimeAmount.milliseconds(100)
 
     private struct Job {
@@ -51,7 +50,7 @@ final class ScriptProcesses: Sendable {
     private struct Line {
         /// The number of the user's running jobs, excluding a job in the reserved process.
         var running = 0
-        /// How many of those hold locks.
+        /// The number of jobs in `running` that hold locks.
         var runningWithLocks = 0
         var waitingWithLocks = CircularBuffer<Job>()
         var waitingWithoutLocks = CircularBuffer<Job>()
@@ -202,7 +201,8 @@ final class ScriptProcesses: Sendable {
             if let first { return (first.job, false) }
         }
         guard !state.isReserveInUse else { return nil }
-        // A running script that holds locks ends without the help of another, so its user does not need the reserve.
+        // A user with a running script that holds locks does not need the reserved process, because that script can
+        // finish without waiting for another.
         let blocked = state.lines.values.lazy.filter { $0.runningWithLocks == 0 }.compactMap(\.waitingWithLocks.first)
         return blocked.min { $0.number < $1.number }.map { ($0, true) }
     }

@@ -18,7 +18,7 @@ struct ScriptRun {
     private static let (callSpan, freeCalls) = (TimeAmount.microseconds(15), 200_000)
     /// The limit on a script's elapsed time, including waits for the store and for a CPU.
     private static let wholeSpan = TimeAmount.seconds(60)
-    /// `LUAI_MAXCSTACK`.
+    /// The maximum number of arguments in one call, which is Lua's `LUAI_MAXCSTACK`.
     private static let argumentsMax = 8_000
 
     private let process: ScriptProcess

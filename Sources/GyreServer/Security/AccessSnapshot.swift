@@ -18,7 +18,7 @@ package enum LoginResult: Sendable {
 /// A copy of the node's users, for code outside its loop. Sendable: locks protect the state.
 package final class AccessSnapshot: Sendable {
     private let table = Mutex(AccessTable())
-    /// Caches the allowances that have been requested, because rules are slow to compile. Lock this before `table`.
+    /// Caches each user's compiled permissions, because rules are slow to compile. Lock this before `table`.
     private let allowances = Mutex<[UserName: Allowance]>([:])
     private let checker = PasswordChecker()
 
@@ -88,7 +88,7 @@ package final class AccessSnapshot: Sendable {
         return stored
     }
 
-    /// Which of the secrets each password matches.
+    /// Returns the stored secrets that each password matches.
     func match(_ passwords: [ByteBuffer], _ secrets: [StoredSecret]) async throws(SecretError)
         -> [ByteBuffer: [StoredSecret]]
     {

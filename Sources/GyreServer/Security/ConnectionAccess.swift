@@ -47,9 +47,9 @@ struct ConnectionAccess: Sendable {
             && names.allSatisfy { self.allowance.objection(to: .bucket(.read, $0.bucket), key: $0.key) == nil }
     }
 
-    /// Why the client may not send `request`, or nil if it may.
+    /// Returns the reason why the client may not send `request`, or nil if it may.
     func objection(to request: ClientRequest) -> String? {
-        // A backup needs the properties of all buckets, and shows the name of every key anyway.
+        // Read access to all buckets suffices: a backup needs their properties, and shows every key's name anyway.
         if case .admin(.bucketList) = request, self.allowance.objection(to: .everywhere(.read)) == nil { return nil }
         let isDelete = if case .write(.delete) = request { true } else { false }
         return self.allowance.objection(to: request.accessNeed, key: request.name?.key, isDelete: isDelete)

@@ -45,7 +45,8 @@ extension NodeShell {
     /// Recomputes whether the requests of all connections must be checked before they reach the node.
     func updateWatch() { self.watchesAccess = self.access.mode != .off || self.audit != nil }
 
-    /// Whether the requests of one connection have to be checked. Without a login and an audit log, a request costs only this test.
+    /// Whether the requests of one connection have to be checked. For an anonymous client, with authentication and the
+    /// audit log off, this test is the only cost of access control.
     func watches(_ requester: Requester) -> Bool {
         if case .user = requester { true } else { self.watchesAccess }
     }
@@ -53,8 +54,8 @@ extension NodeShell {
     /// The mode that applies to a connection.
     func accessMode(for requester: Requester) -> AccessMode { self.access.mode(for: requester.user) }
 
-    /// Checks a request and writes it to the audit log; `then` gets nil if it may go to the node. It is called at once, unless the audit log has
-    /// to be synced or the lists that share a segment have to be read.
+    /// Checks a request and writes it to the audit log. `then` receives nil if the request may go to the node. It is
+    /// called at once, unless the audit log must be synced or the check must look up which lists share a segment.
     func admit(
         _ request: ClientRequest, from access: ConnectionAccess, _ origin: AccessOrigin, timeout: TimeSpan,
         then: @escaping (Failure?) -> Void
@@ -114,7 +115,7 @@ extension NodeShell {
     ) -> String? {
         guard self.watches(access.requester) else { return nil }
         var parts = parts()
-        // The audit log must not show the other parts of a refused request as done.
+        // Check a denied part first, so that the audit log does not show the other parts as done.
         if self.accessMode(for: access.requester) == .on,
             let denied = parts.first(where: { access.objection(to: $0) != nil })
         {
@@ -135,7 +136,7 @@ extension NodeShell {
         return page
     }
 
-    /// Why the client may not send `request`, or nil if it may, regardless of the authentication mode.
+    /// Returns the reason why the client may not send `request`, or nil if it may. The authentication mode is ignored.
     ///
     /// Unless TLS is required, status requests need no login. Nodes query each other's status as clients, and without
     /// TLS any process that reaches the port could pose as a node anyway.

@@ -11,7 +11,8 @@ import NIOCore
 extension NodeShell {
     static let untrusted = "the certificate was issued by a CA that is no longer trusted"
 
-    /// Why the certificate of the remote end does not prove that it is `node`, or nil if it is acceptable.
+    /// Checks that the certificate of the remote end proves that it is `node`. Returns the reason for rejecting it, or
+    /// nil.
     ///
     /// An unencrypted connection is always trusted. The `prefer` mode permits those during the migration to TLS.
     func objection(to node: NodeID?, _ security: ConnectionSecurity) -> String? {

@@ -39,7 +39,7 @@ extension NodeShell {
         return counters
     }
 
-    /// Logs the warnings. This is called once, when the node begins to serve.
+    /// Logs a warning for missing TLS and for missing authentication. Called once, when the node begins to serve.
     func warnOfOpenness() {
         let cures = [
             (

@@ -16,7 +16,7 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
     private let bridge: SocketBridge
     private let ended: EventLoopPromise<Void>
     private var handedBytes = 0
-    /// The value up to which `handedBytes` can certainly grow, as of the last check of `sentBytes`.
+    /// `handedBytes` may grow to this value without exceeding `roomBytes`. It is based on the last read of `sentBytes`.
     private var roomUntil = 0
     private var isReading = true
     /// The only handler in the pipeline, or nil once the channel is closed.
@@ -87,7 +87,7 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
 
     var isDrained: Bool { self.bridge.isExact && self.pendingBytes == 0 }
 
-    /// Whether `bytes` more may be buffered. It reads the counter that another CPU writes only when necessary.
+    /// Whether `bytes` more may be buffered. It reads `sentBytes` only when necessary, because another CPU writes it.
     private func hasRoom(for bytes: Int) -> Bool {
         if self.handedBytes + bytes > self.roomUntil {
             self.roomUntil = self.bridge.sentBytes.load(ordering: .relaxed) + self.bridge.roomBytes

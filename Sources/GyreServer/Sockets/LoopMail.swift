@@ -35,7 +35,7 @@ final class LoopMail<Message: Sendable> {
     /// Queues `message` until the sender's turn ends.
     func send(_ message: consuming Message) {
         guard !self.isClosed else { return }
-        // Tasks run after all sockets that were ready in this turn.
+        // A task runs after all sockets that were ready in this turn, so `post` sends the whole turn's messages.
         if self.waiting.isEmpty { self.sender.assumeIsolated().execute { self.post() } }
         self.waiting.append(message)
     }

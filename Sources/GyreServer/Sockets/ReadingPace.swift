@@ -1,4 +1,5 @@
-/// Decides how long a socket thread sleeps after it hands over its input, so that its next batch is larger.
+/// Decides how long a socket thread sleeps after it passes its input to the node's loop, so that its next batch is
+/// larger.
 ///
 /// Waking two threads for one request costs a fifth as much as the request itself. However, sleeping delays replies,
 /// and therefore the next request of a client that waits for its reply. The sleep is thus short compared with the

@@ -151,7 +151,7 @@ final class SocketEnd: ChannelInboundHandler {
         self.isDirty = false
         self.context?.flush()
         if self.outlet?.isDrained == false { self.mustLook = true }
-        // Short replies are assumed to be sent at once. A slow client is soon detected by one of these conditions.
+        // Short replies are assumed to be sent at once. For a slow client, one of these conditions soon forces a check.
         if self.mustLook || !self.isWritable || self.wantsRoom || self.unseenBytes >= ConnectionOutput.lookBytes {
             self.noteProgress()
         } else {

@@ -12,8 +12,9 @@ import Synchronization
 final class SocketThreads: Sendable {
     /// With at least this many CPUs, the node's own thread is the bottleneck.
     private static let processorsMin = 8
-    /// With fewer CPUs, the node's loop serves this many TLS connections itself, which is faster. One thread serves the
-    /// rest, so that thousands of clients that connect or disconnect at once do not delay the others.
+    /// With fewer than `processorsMin` CPUs, the node's loop serves this many TLS connections itself, which is faster.
+    /// One thread serves the rest, so that thousands of clients that connect or disconnect at once do not delay the
+    /// others.
     private static let fewConnections = 128
 
     /// The event loops that own the sockets.
@@ -65,8 +66,8 @@ final class SocketThreads: Sendable {
         _ = far.setOption(.autoRead, value: change > 0)
     }
 
-    /// The side to which the new socket `channel` belongs. For a socket on the node's loop, it counts the connection
-    /// and returns nil.
+    /// Returns the `SocketSide` of the thread that owns the new socket `channel`. For a socket on the node's loop, it
+    /// counts the connection and returns nil.
     func admit(_ channel: any Channel) -> SocketSide? {
         if let desk = self.desks.first(where: { $0.sockets.loop === channel.eventLoop }) { return desk.sockets }
         self.countNear(1)
