@@ -86,7 +86,7 @@ extension Bucket {
 }
 
 extension QuorumSize {
-    /// The number of replicas that this size means, which may exceed N; nil if it refers to another setting.
+    /// The number of replicas that this size means, which may exceed N. It is nil for `standard` and `matching`.
     package func resolved(replicas: Int) -> Int? {
         switch self {
         case .standard, .matching: nil

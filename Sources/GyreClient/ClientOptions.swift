@@ -37,7 +37,7 @@ public struct ClientOptions: Hashable, Sendable {
     package var waitingMax = 1 << 18
     /// Whether a client without `clusterID` may adopt the ID of a cluster that has replaced its own.
     package var adoptsNewCluster = true
-    /// Whether no node has confirmed the address, so that it may belong to another kind of server.
+    /// Whether the address has not yet been confirmed as a Gyre node, and so may belong to another kind of server.
     var isAddressUnconfirmed = false
 
     /// Creates the default options.

@@ -140,7 +140,8 @@ public struct PutOptions: Hashable, Sendable {
     /// Whether the put fails if the key already has a value. If several clients try at once, one succeeds. During a
     /// network partition, one may succeed on each side.
     public var ifAbsent = false
-    /// R of the read in mode `readFirst`; `standard` is a quorum, or W replicas if W is smaller and no quorum can be reached.
+    /// R for the read in mode `readFirst`. With `standard`, a quorum is read. If no quorum is reachable and W is
+    /// smaller, W replicas are read.
     public var reads = ReplicaCount.standard
     /// W: the number of replicas that must acknowledge the put.
     public var writes = ReplicaCount.standard
@@ -201,7 +202,8 @@ public struct GetOptions: Hashable, Sendable {
 public struct DeleteOptions: Hashable, Sendable {
     /// Which existing values the delete removes.
     public var mode = WriteMode.readFirst
-    /// R of the read in mode `readFirst`; `standard` is a quorum, or W replicas if W is smaller and no quorum can be reached.
+    /// R for the read in mode `readFirst`. With `standard`, a quorum is read. If no quorum is reachable and W is
+    /// smaller, W replicas are read.
     public var reads = ReplicaCount.standard
     /// W: the number of replicas that must acknowledge the delete.
     public var writes = ReplicaCount.standard

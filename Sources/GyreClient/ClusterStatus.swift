@@ -63,7 +63,7 @@ extension ClusterStatus.Silence {
 extension GyreClient {
     /// Requests a status report directly from every member, in parallel.
     ///
-    /// A member that answers without its disk figures counts as silent, unless `acceptsMissingFigures` is true.
+    /// A report without disk statistics counts as no answer, unless `acceptsMissingFigures` is true.
     package func gatherStatus(
         timeout: Duration = .milliseconds(500), acceptsMissingFigures: Bool = false
     ) async throws(GyreError) -> ClusterStatus {

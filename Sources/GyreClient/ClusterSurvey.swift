@@ -9,8 +9,8 @@ import NIOCore
 /// answers for the old one. Without the second condition, a client with one address would leave a running cluster when
 /// that address is reused.
 ///
-/// A survey only reads the `Welcome` of each handshake, and never sends a login or a request. It is confined to one
-/// event loop.
+/// One such check is called a *survey*. It only reads the `Welcome` of each handshake, and never sends a login or a
+/// request. This class is confined to one event loop.
 final class ClusterSurvey {
     /// The most members of the old cluster that are asked.
     private static let membersMax = 16

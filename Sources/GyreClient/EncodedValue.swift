@@ -31,7 +31,7 @@ struct EncodedValue: Sendable {
         try self.init(value, contentType: options.contentType, metadata: options.metadata, encoder: encoder)
     }
 
-    /// Encodes `value`. An empty `contentType` stands for the default of its type.
+    /// Encodes `value`. An empty `contentType` selects the default content type for the Swift type of `value`.
     init(
         _ value: some Encodable, contentType: String, metadata: [UserMetadata], encoder: any ValueEncoder
     ) throws(GyreError) {
@@ -128,7 +128,8 @@ struct EncodedValue: Sendable {
         return try? JSONDecoder().decode(Data.self, from: Data(view))
     }
 
-    /// The name is compared in lower case, because HTTP clients may change the case of a header.
+    /// Whether `field` is `rawMarker`. The name is compared in lower case, because HTTP clients may change the case of
+    /// a header.
     private static func isRawMarker(_ field: UserMetadata) -> Bool {
         field.value == Self.rawMarker.value
             && ByteBuffer(string: String(buffer: field.name).lowercased()) == Self.rawMarker.name

@@ -13,7 +13,7 @@ import NIOPosix
 
 /// Describes the errors of lower layers without the names of Swift types and cases.
 enum ErrorText {
-    /// A phrase that can follow a colon in an error message.
+    /// Describes `error` in a phrase that can follow a colon in an error message.
     static func text(of error: any Error) -> String {
         switch error {
         case let error as WireError: return error.description
@@ -30,7 +30,7 @@ enum ErrorText {
         }
     }
 
-    /// Describes the wrong kind of server that sent `bytes` first. Returns nil if the bytes can start a Gyre handshake.
+    /// Returns an error message if `bytes`, the first that a server sent, are not the start of a Gyre handshake.
     static func wrongServer(at place: String, sending bytes: ByteBuffer) -> String? {
         var greeting = ForeignGreeting()
         greeting.append(bytes)

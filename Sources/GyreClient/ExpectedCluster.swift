@@ -5,7 +5,7 @@ package import GyreMessages
 /// The cluster that a client talks to, and the rules by which the client recognizes its nodes.
 ///
 /// During an upgrade, the nodes receive the cluster ID one at a time. If only the client or only the node has an ID,
-/// the list of members therefore decides.
+/// the node is therefore accepted if it is a known member.
 package struct ExpectedCluster: Sendable {
     /// The cluster ID; nil until a node has reported one.
     package private(set) var id: ClusterID?
@@ -15,7 +15,8 @@ package struct ExpectedCluster: Sendable {
     /// Expects the cluster with this ID. If `id` is nil, expects the first cluster that answers.
     package init(id: ClusterID?) { self.id = id }
 
-    /// Returns why nothing may be sent to `node`, which has `clusterID`; nil if it is accepted. The first accepted ID is remembered.
+    /// Checks whether `node`, which reports `clusterID`, belongs to this cluster. Returns nil if it does, or else the
+    /// reason for refusing it. The first accepted ID is remembered.
     package mutating func admit(_ node: NodeID, clusterID: ClusterID?) -> String? {
         switch (self.id, clusterID) {
         case (nil, nil):

@@ -12,7 +12,7 @@ package struct FeedRead<Change: Sendable>: Sendable {
     /// The maximum size of the records that a follower buffers beyond its next event.
     package static var readAheadBytes: Int { 1 << 20 }
 
-    /// Nil if the record was dropped, and has to be read again later.
+    /// The state of the key; nil if its record was dropped and has to be read again later.
     package let change: Change?
     /// The size of the record.
     package let bytes: Int
@@ -27,7 +27,8 @@ package struct FeedRead<Change: Sendable>: Sendable {
 ///
 /// A key is read only after its earlier events have been delivered, so its last event has its latest state.
 package struct FeedFollower<Change: Sendable>: Sendable {
-    /// Reads a key. The flag is true for a read ahead, and only the result of such a read may be dropped.
+    /// Reads a key. The flag is true if the key is read ahead of the next event. Only the result of such a read may be
+    /// dropped.
     package typealias Read = @Sendable (FeedName, Bool) async throws(GyreError) -> FeedRead<Change>
 
     /// See `FeedEvent.Kind`.
@@ -76,7 +77,7 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     }
 
     private static var batchKeysMax: Int { 64 }
-    /// The size of a value is not known before it is read, so this many large values can arrive unexpectedly.
+    /// The maximum number of concurrent reads. It is low because the size of a value is not known before it is read.
     private static var readsInFlightMax: Int { 16 }
 
     private var request: FeedRequest
@@ -139,7 +140,8 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     /// Fetches the open page again after a failure, because different nodes may be up now. The unread keys come first.
     private mutating func renewPage() async {
         guard let open = self.openPage.take() else { return }
-        // The events that were handed out may belong to a history that has been abandoned since.
+        // A node may have been restored from a copy since the delivered events were logged. This cursor lets it detect
+        // that.
         self.request.cursor = self.request.cursor?.withinPage(endingAt: open.end)
         guard let page = try? await self.page(), !page.hasGap, !page.names.isEmpty else { return }
         let unread = Set(open.names.map(\.name))

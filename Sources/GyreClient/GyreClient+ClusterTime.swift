@@ -34,7 +34,7 @@ extension StatusReport {
 }
 
 extension WallTime {
-    /// Converts the current time to the time at which a read started. Hash fields are checked against that time,
+    /// Converts this current time to the time at `start`, when a read began. Hash fields are checked against that time,
     /// because a field that expires later may have received a new TTL since it was read.
     func rewound(to start: NIODeadline) -> WallTime {
         let elapsed = UInt64(clamping: (NIODeadline.now() - start).nanoseconds / 1_000_000)

@@ -35,7 +35,8 @@ extension GyreClient {
         let readBelowQuorum = result.readBelowQuorum
         // The increment is stored. Reporting a failure of this second read would make the caller add it again.
         let latest = readBelowQuorum ? nil : try? await self.count(name, reads: quorums.reads, timeout: timeout)
-        // The sum of a strict key was computed under its lock, and a later value belongs to another client.
+        // For a strict key, return the sum, which was computed under the key's lock. A later value includes another
+        // client's write.
         guard let latest, latest != sum, let bucket = try? await self.bucket(of: name, within: self.time(timeout)),
             !bucket.isConfiguredStrict
         else { return AfterRead(value: sum, readBelowQuorum: readBelowQuorum) }

@@ -18,7 +18,7 @@ extension GyreClient {
             } catch {
                 guard error.code == .overloaded, NIODeadline.now() < deadline else { throw error }
             }
-            // After a cancellation, the next request fails at once.
+            // It is safe to ignore a cancellation here, because the next request then fails at once.
             try? await Task.sleep(for: pause)
             pause = min(pause * 2, .seconds(1))
         }

@@ -8,7 +8,8 @@ import NIOCore
 extension GyreClient {
     private static let (segmentTimeout, pinSeconds) = (Duration.seconds(30), 3_600 as UInt64)
 
-    /// Reads a key in its stored form. For a long list that is the head, and for a large collection it is the journal.
+    /// Reads a key in its stored form. A long list is returned without its segments, and a large collection as its
+    /// journal.
     package func stored(_ name: ObjectName) async throws(GyreError) -> ClientResponse {
         var get = GetRequest(name: name, reads: .quorum, primaryReads: .matching)
         get.journal = .whole
@@ -54,7 +55,7 @@ extension GyreClient {
         }
     }
 
-    /// Stores a long list while pinning `families`, so that no node deletes their segments.
+    /// Stores a long list. Its segment `families` are pinned meanwhile, so that no node deletes their segments.
     ///
     /// First `segments` is called to store the segments on W owners, but at least on a majority. Then `head` is called
     /// to store the list itself.
@@ -85,6 +86,7 @@ extension GyreClient {
 }
 
 extension [SegmentID] {
-    /// The segments alternately from the front and the back, because consumers remove those at the ends first.
+    /// The segments, taken alternately from the front and the back. The ends are read first because clients pop them
+    /// first.
     package var fromBothEnds: [SegmentID] { self.indices.map { self[$0 % 2 == 0 ? $0 / 2 : self.count - 1 - $0 / 2] } }
 }

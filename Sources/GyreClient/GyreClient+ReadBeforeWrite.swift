@@ -72,11 +72,13 @@ extension GyreClient {
         }
     }
 
-    /// W, if it is less than a quorum and `error` says that too few replicas have answered.
+    /// Returns the R for a second read, or nil if there should be none. It is W, provided that W is less than a quorum
+    /// and `error` says that too few replicas have answered.
     private func fallbackReads(
         after error: GyreError, in bucket: ByteBuffer, _ quorums: WriteQuorums, within time: CallTime
     ) async -> UInt8? {
-        // A timeout counts only with an explicit W, so that a default write to a cluster that hangs fails after one timeout.
+        // Fall back after a timeout only if W is explicit. A default write to a hung cluster then fails after one
+        // timeout.
         let mayHelp =
             quorums.writeCount == nil
             ? error.code == .unavailable && quorums.writes == .standard

@@ -21,8 +21,9 @@ extension GyreClient {
             try: "run 'gyre region list' and 'gyre status' in each region")
     }
 
-    /// Adds or removes a region. The check before a first link can outlast a request. It then continues on the node that was asked,
-    /// so the request is repeated, always at the same node, until `limit` has passed.
+    /// Adds or removes a region. The conflict check before two regions are first linked can take longer than `timeout`.
+    /// The check then continues on the node that was asked, so the request is repeated at that node until `limit` has
+    /// passed.
     package func changeRegions(_ change: RegionChange, timeout: Duration, limit: Duration) async throws(GyreError) {
         let end = ContinuousClock.now + limit
         var node: NodeID?

@@ -33,7 +33,8 @@ extension GyreClient {
         }
         let pending = removals.filter { $0.record.state != .removed }
         let lost = try await self.lastCopies(of: removals.map(\.record.node))
-        // A node checks only one removal at a time, and older versions do not check for last copies.
+        // Check for last copies in the client, because a node checks only one removal at a time, and older versions do
+        // not check.
         if let lost, !isForced, !pending.isEmpty, pending.allSatisfy({ $0.record.liveness == .dead }) {
             throw GyreError(.badRequest, lost.refusal(of: removals.command))
         }
@@ -42,7 +43,8 @@ extension GyreClient {
                 try await self.asked(.remove(removals[0].record.node, isForced: isForced))
                 return lost
             } catch {
-                // The request may have reached the node itself, which cannot remove itself. Ask another node.
+                // The request may have reached the node that is being removed, which cannot remove itself. Ask another
+                // node.
                 guard isForced, error.code == .badRequest else { throw error }
             }
         }

@@ -138,7 +138,7 @@ private struct UpdateAttempt: Sendable {
         return try await self.client.commit(ClientCommit(reads: [read], writes: [write]), timeout: self.timeout)
     }
 
-    /// The time until the last sibling expires; nil if one of them never does, or if there is none.
+    /// The time until the last sibling expires; nil if a sibling never expires, or if there are no siblings.
     private func remainingTimeToLive() async throws(GyreError) -> Duration? {
         let expiries = self.found.siblings.compactMap(\.expiryMilliseconds)
         guard expiries.count == self.found.siblings.count, let expiry = expiries.max() else { return nil }
@@ -167,7 +167,7 @@ private struct UpdateAttempt: Sendable {
 }
 
 extension GyreClient {
-    /// Whether the cluster is linked to another region. Only a cluster that has a region name is asked.
+    /// Whether the cluster is linked to another region. The query is skipped if the cluster has no region name.
     fileprivate func isLinkedToRegions(timeout: Duration?) async throws(GyreError) -> Bool {
         var report: StatusReport? = await withCheckedContinuation { continuation in
             self.onLoop { continuation.resume(returning: $0?.view.report) }

@@ -132,7 +132,7 @@ public final class GyreClient: Sendable {
         try await self.get(Self.name(bucket, key), options: options)
     }
 
-    /// Deletes the values that the mode covers. By default, that is the whole key if the bucket is strict.
+    /// Deletes the values that `options.mode` covers. By default, that is the whole key if the bucket is strict.
     @discardableResult
     public func delete(
         bucket: String, key: String, options: DeleteOptions = DeleteOptions()
@@ -301,9 +301,10 @@ public final class GyreClient: Sendable {
             let request = GetRequest(name: name, reads: .quorum, headOnly: true)
             let read = try await self.readBeforeWrite(request, quorums, within: time)
             let (context, versions) = try Self.found(read.value)
-            // A write that follows the read carries the old contents forward, outside this context. A put hides that
-            // write by its timestamp, but a delete does not, and a collection may be too large to remain as a sibling.
-            // A delete must also remove a failed write that this read has missed and the locked read finds.
+            // In a strict bucket, this context is not enough for a delete or a collection. A concurrent write can carry
+            // the old contents into a version outside the context. A put hides that version by its timestamp, but a
+            // delete does not, and a collection may be too large to remain as a sibling. A delete must also remove a
+            // failed write that this read has missed and that the node finds under the key's lock.
             let mustReplaceAll = isDelete || versions.contains { $0.collectionKind != nil }
             guard mustReplaceAll, !read.readBelowQuorum else { return (.given(context), read.readBelowQuorum) }
             let bucket = try await self.bucket(of: name, within: time)

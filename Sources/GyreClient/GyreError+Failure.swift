@@ -35,9 +35,9 @@ extension GyreError {
     }
 
     private static func unavailable(needed: Int, got: Int) -> GyreError {
-        // A node also reports 0 when it gave up without counting.
+        // Omit a count of 0, because a node also reports 0 when it gave up without counting.
         let reached = got == 0 ? "" : ", \(got) reached"
-        // The failure does not say whether the bucket is strict.
+        // Always add this warning, because the failure does not say whether the bucket is strict.
         let warning = "in a strict bucket, a quorum below a majority gives up the strict guarantee"
         return GyreError(
             .unavailable, "not enough replicas are reachable (\(needed) required\(reached)); nothing was changed",

@@ -2,7 +2,8 @@ import GyreMessages
 
 /// Errors of operations that consist of several requests.
 extension GyreError {
-    /// The message without the assurance that the request had no effect, which does not hold for the requests before it.
+    /// The message without a final "nothing was changed" or "nothing was sent", which is not true of the operation's
+    /// earlier requests.
     package var causeText: String {
         let assurance = ["; nothing was changed", "; nothing was sent"].first { self.message.hasSuffix($0) }
         return String(self.message.dropLast(assurance?.count ?? 0))

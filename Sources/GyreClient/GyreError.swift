@@ -62,11 +62,11 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     public internal(set) var isCancelled = false
     /// Whether the node runs a version that does not know the request, which was therefore not sent.
     var isUnsupported = false
-    /// For `noNodeReachable`: whether some node has answered, so that the client's addresses are not at fault.
+    /// For `noNodeReachable`: whether some node has answered, which shows that the client's addresses are correct.
     package internal(set) var hasReachedCluster = false
     /// The contents of the key, if a typed read failed because the key has several values or a value of another type.
     public internal(set) var found: GetResult?
-    /// The failure that this error reports; nil for errors that only clients have.
+    /// The node's `Failure` that this error reports; nil for errors that originate in the client.
     package internal(set) var cause: Failure?
 
     package init(

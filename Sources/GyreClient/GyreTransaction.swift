@@ -82,7 +82,7 @@ public final class GyreTransaction: Sendable {
 
     private let client: GyreClient
     private let timeout: Duration?
-    /// Nil once the attempt has ended.
+    /// The keys that this attempt has read or written; nil once the attempt has ended.
     private let keys = NIOLockedValueBox<[ObjectName: Key]?>([:])
 
     fileprivate init(_ client: GyreClient, timeout: Duration?) {
@@ -178,7 +178,7 @@ public final class GyreTransaction: Sendable {
 extension ClientCommit.Read {
     /// The version of the key in the response to a get.
     init(_ name: ObjectName, in response: ClientResponse) throws(GyreError) {
-        // The node compares the version of the head, which does not depend on the time.
+        // Any time will do, because the node compares only the `KeyVersion`, which does not depend on the time.
         guard let head = try? KeyState(response, name, at: WallTime(milliseconds: 0), isHead: true) else {
             throw GyreClient.unexpectedResponse
         }

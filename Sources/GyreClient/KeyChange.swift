@@ -56,7 +56,7 @@ public struct KeyChange: Sendable {
         }
     }
 
-    /// Returns nil for a collection that is too large for a get.
+    /// Sends the get for `key`. Returns nil for a collection that is too large for a get.
     private static func get(
         _ key: FeedName, isKeyOnly: Bool, ask: FeedAsk, reads: QuorumSize = .all
     ) async throws(GyreError) -> ClientResponse? {

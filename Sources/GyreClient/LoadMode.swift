@@ -4,13 +4,13 @@ package import GyreMessages
 import NIOConcurrencyHelpers
 import NIOCore
 
-/// How an import or a restore writes a key that clients may have changed since it was compared.
+/// How an import or a restore writes a key that clients may have changed since the key was read for comparison.
 package enum LoadMode: Sendable {
     /// The bucket is not strict. The write replaces what was read, and merges with later writes.
     case merge
-    /// The key did not exist. The put fails with `exists` if the node finds a value under the lock.
+    /// The key did not exist. The put fails with `exists` if the node finds a value after locking the key.
     case create
-    /// The write replaces whatever the node finds under the lock.
+    /// The write replaces whatever the node finds after locking the key.
     case replace
     /// Only the value that was read may be replaced. The write fails with `exists` if the key has changed.
     case update
@@ -59,7 +59,8 @@ package enum LoadMode: Sendable {
 /// thread-safe.
 package final class StrictKeys: Sendable {
     private struct Answers {
-        /// A load can take hours, and a bucket can stop being strict in that time.
+        /// Cached answers expire, because a bucket can stop being strict during an import or a restore that takes
+        /// hours.
         let expiry = NIODeadline.now() + .seconds(1)
         var byBucket: [ByteBuffer: Bool] = [:]
     }

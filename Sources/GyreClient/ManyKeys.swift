@@ -3,8 +3,8 @@ import NIOCore
 /// Operations on many keys of one bucket. Each key has its own result, and its own timeout that starts when its request
 /// leaves the queue.
 ///
-/// Two keys that differ only in their Unicode normalization are one entry of a dictionary. If a call has both, that
-/// entry is an error, and neither key is touched.
+/// Two keys that differ only in their Unicode normalization share one entry in the dictionary of results. If a call has
+/// both, that entry is an error, and neither key is touched.
 extension GyreClient {
     /// The maximum number of keys in flight for one call.
     private static let keysAtOnce = 256

@@ -20,7 +20,8 @@ package struct MissingReplicas: Sendable {
         self.awaited = removed.isEmpty ? [] : Self.blockers(status, ring?.state).map(\.name).sorted()
     }
 
-    /// The rebuild needs every current owner, future owner and leaving node that has not been removed or replaced.
+    /// The nodes that are down and block the rebuild of missing replicas. The rebuild needs every current owner, future
+    /// owner and leaving node that has not been removed or replaced.
     private static func blockers(_ status: ClusterStatus, _ state: RingState?) -> [MemberRecord] {
         let members = status.members
         let leavers = members.filter { $0.state == .leaving }.map(\.node)
@@ -64,7 +65,8 @@ extension ClusterStatus {
         return self.members.filter { nodes.contains($0.node) }
     }
 
-    /// A missing report is not enough, because a firewall may hide a running node from this client.
+    /// Whether a member is down. A missing report is not enough, because a firewall may hide a running node from this
+    /// client.
     fileprivate func isDown(_ record: MemberRecord) -> Bool {
         guard record.state != .removed else { return false }
         return record.healthFault == .stalledDisk || record.liveness != .alive && self.report(of: record.node) == nil

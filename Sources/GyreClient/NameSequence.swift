@@ -25,8 +25,8 @@ public struct NameSequence: AsyncSequence, Sendable {
         private var page: [ByteBuffer] = []
         private var cursor: String?
         private var isLast = false
-        /// The names are stored as bytes, because names that differ only in their Unicode normalization are equal as
-        /// strings.
+        /// The names returned so far. They are stored as bytes, because names that differ only in their Unicode
+        /// normalization are equal as strings.
         private var seen: Set<[UInt8]> = []
 
         init(pages: @escaping Pages, isDistinct: Bool) {

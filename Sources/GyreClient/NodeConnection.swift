@@ -80,8 +80,8 @@ package final class NodeConnection {
     private var state = State.opening
     /// The protocol version that the handshake agreed on.
     private var format = FormatVersion.first
-    /// Calls that wait for the handshake to reveal the node's version. An older node would close the connection on
-    /// them.
+    /// Calls that are held back until the handshake reveals the node's version. An older node would close the
+    /// connection if it received them.
     private var buffered: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
     private var channel: (any Channel)?
     private var outlet: (any Outlet)?
@@ -209,7 +209,7 @@ package final class NodeConnection {
         if self.state == .open { self.scheduleFlush() }
     }
 
-    /// Whether a call is in flight that can keep the node or the connection busy for longer than a probe waits.
+    /// Whether a call in flight may transfer a large record, which can take longer than the timeout of a health probe.
     var hasLongCall: Bool { self.calls.contains { $0.completion != nil && $0.mayBeLong } }
 
     /// Ends the connection; calls in flight fail.
@@ -330,8 +330,8 @@ package final class NodeConnection {
                 return self.end(
                     "\(self.address.place) uses protocol version \(version), which this client does not support")
             }
-            // Leave `wasRefused` false. Callers take a refusal as proof that the member is running, but this answer
-            // came from another cluster.
+            // Leave `wasRefused` false. Callers take a refusal as proof that the expected member is running, but this
+            // answer came from another cluster.
             if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
             self.decoder.completeHandshake()
             self.format = FormatVersion(rawValue: version)

@@ -7,7 +7,7 @@ import NIOCore
 
 /// The connections to one address, the queue of calls that wait for them, and the health of that address.
 ///
-/// Connections are opened on demand. A line is confined to one event loop.
+/// Connections are opened on demand. This class is confined to one event loop.
 final class NodeLine {
     /// Receives a connection with free capacity, or a failure. Runs on the loop, never inside `wait`.
     typealias Turn = (Result<NodeConnection, CallFailure>) -> Void
@@ -29,7 +29,7 @@ final class NodeLine {
     }
 
     let address: PeerAddress
-    /// Nil once the client has ended the line, because the calls that fail then say nothing about the node.
+    /// Set to nil when the client closes this `NodeLine`, because the calls that then fail say nothing about the node.
     var logger: Logger?
     /// Whether the cluster's membership marks the node as dead.
     var isBelievedDead = false

@@ -13,7 +13,7 @@ package enum RingAction: Hashable, Sendable {
     /// Removes a dead node permanently.
     case remove(String)
 
-    /// The verb and the node name, in the form used at the start of a plan hash.
+    /// The verb and the node name, such as `join.n4`, as they appear at the start of `RingPlan.hash`.
     package var text: String {
         switch self {
         case .join(let name): "join.\(name)"
@@ -173,7 +173,8 @@ extension GyreClient {
         let state = try await self.ringReport().state
         guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
         let members = report.members.map(\.record)
-        // Founders accept writes as soon as all of them have announced a stage.
+        // A forming cluster may already hold data: its founders accept writes once all of them have reported a
+        // `RingStage`.
         let founders = state.participants.allSatisfy { state.stage(of: $0) != nil } ? state.next : nil
         do {
             let (base, next) = try state.options(

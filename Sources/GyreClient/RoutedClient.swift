@@ -42,11 +42,11 @@ package final class RoutedClient {
     private let encryption: ConnectionEncryption?
     private let logger: Logger?
     private let keepsView: Bool
-    /// Nil if the client never changes its cluster.
+    /// Detects that the cluster was replaced; nil if this client never switches to another cluster.
     private var survey: ClusterSurvey?
     private var lines: [PeerAddress: NodeLine] = [:]
     private var linesByNode: [NodeID: NodeLine] = [:]
-    /// All lines, with those of members before those of other seeds.
+    /// The `NodeLine` of every known address. Members come first, then the seeds that are not members.
     private var allLines: [NodeLine] = []
     private var turn = 0
     private var generation: UInt64 = .max
@@ -335,7 +335,7 @@ package final class RoutedClient {
         self.loop.assumeIsolated().execute { operation.fail(error) }
     }
 
-    /// The name of the node behind `line`, or else its address.
+    /// The name of the node that `line` connects to, or else its address.
     private func name(of line: NodeLine) -> String {
         let member = self.view.report?.members.first { $0.record.address == line.address }
         return member?.record.name ?? "the node at \(line.address)"
@@ -379,8 +379,8 @@ package final class RoutedClient {
         let operation = RoutedOperation(request: .admin(.status), deadline: now, completion: { _ in })
         guard let line = self.line(for: operation) else { return }
         self.isRefreshing = true
-        // Set this first, so that a failure during the refresh marks the view stale again. The tick limits the refresh
-        // rate.
+        // Set this before the request, so that a failure during the refresh marks the view stale again. The tick limits
+        // the refresh rate.
         self.nextRefresh = now + .nanoseconds(self.options.refreshInterval.span.nanoseconds)
         self.askStatus(line, timeout: Self.refreshTimeout) { result in
             self.isRefreshing = false
@@ -407,7 +407,8 @@ package final class RoutedClient {
             case .success(.status(let report)):
                 line.noteSuccess()
                 if self.keepsView, !self.isClosed { self.view.learn(report) }
-                // The node has joined another cluster since the handshake. The next handshake refuses it.
+                // Close the connection if the node has joined another cluster since the handshake. The next handshake
+                // refuses it.
                 if let id = report.clusterID, id != self.view.cluster.id, self.keepsView { connection.close() }
                 completion(.success(report))
             case .success(.failed(.denied(let reason))): completion(.failure(.init(reason: reason, isRefusal: true)))
@@ -419,7 +420,7 @@ package final class RoutedClient {
         }
     }
 
-    /// Creates lines for new members and closes those of removed members. Seeds are kept as a last resort.
+    /// Creates a `NodeLine` for each new member and closes those of removed members. Seeds are kept as a last resort.
     private func adoptView() {
         self.generation = self.view.generation
         var kept: [PeerAddress: NodeLine] = [:]

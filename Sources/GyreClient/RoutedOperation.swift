@@ -20,7 +20,7 @@ package final class RoutedOperation {
     /// The last refusal from a node, such as `unavailable`. It is reported in place of a later, less informative
     /// connection error.
     var refusal: GyreError?
-    /// A node that has answered that it is not a member.
+    /// The name of a node that answered `notMember`, for the error message.
     var nonMember: String?
     private let timeout: TimeAmount
     private var hasBegun = false

@@ -126,7 +126,7 @@ extension GetResult {
 }
 
 extension Sibling {
-    /// The value, decoded as `put` encodes it.
+    /// Decodes a value that `put` has encoded.
     /// - Parameters:
     ///   - type: the type to decode.
     ///   - decoder: nil for the decoder of the client that read the value.

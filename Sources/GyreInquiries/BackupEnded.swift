@@ -1,6 +1,7 @@
 package import GyreMessages
 
-/// Tells a node that a backup is complete. The node stores the latest one on disk, with a timestamp in cluster time.
+/// Tells a node that a backup is complete. The node stores the latest such notice on disk, with a timestamp in cluster
+/// time.
 package struct BackupEnded: Question, Hashable {
     /// Confirms that the node has stored the notice on disk.
     package struct Answer: Codable, Sendable {

@@ -1,7 +1,8 @@
 package import GyreBase
 package import GyreMessages
 
-/// The leases that one node has granted: at most one run for each destination. Uses only the monotonic clock.
+/// The backup leases that one node has granted. They allow at most one run of `gyre backup` for each destination, and
+/// use only the monotonic clock.
 package struct BackupLeases: Sendable {
     private struct Lease {
         let run: UInt64

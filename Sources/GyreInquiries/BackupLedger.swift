@@ -1,4 +1,5 @@
-/// The records of all destinations. Nodes merge their ledgers, so a node that was down or has just joined catches up.
+/// The `BackupRecord` of each backup destination. Nodes merge their ledgers, so a node that was down or has just joined
+/// catches up.
 ///
 /// Every `now` is the cluster time in milliseconds since 1970.
 package struct BackupLedger: Codable, Hashable, Sendable {
@@ -7,7 +8,8 @@ package struct BackupLedger: Codable, Hashable, Sendable {
     /// The maximum number of destinations that can have a maximum age.
     package static let limitsMax = 16
 
-    /// Sorted by destination. Includes the forgotten destinations, so that an outdated node cannot bring them back.
+    /// The records, sorted by destination. Those cleared with `--forget` are kept, so that an outdated node cannot
+    /// bring them back.
     private var records: [BackupRecord] = []
 
     package init() {}

@@ -20,7 +20,7 @@ package struct BackupNotice: Question, Hashable {
 
     /// Sent once the node has the notice on its disk.
     package struct Answer: Codable, Hashable, Sendable {
-        /// If the lease was asked for and refused: the time until the other lease expires, unless it is renewed.
+        /// If the lease was refused: the time until the lease of the run that holds it expires, unless it is renewed.
         package var busyMilliseconds: UInt64?
         /// Whether the node has refused to set the maximum age, because too many destinations have one.
         package var isLimitRefused = false

@@ -14,7 +14,7 @@ package struct BackupsQuestion: Question {
     }
 
     package static let topic = Inquiry.Topic.backups
-    /// The counter that a status report has if its node has recorded a backup. Only those nodes need to be asked.
+    /// The status counter that is present if the node has recorded a backup. Only such nodes need to be asked.
     package static let counter = "backups_recorded"
 
     package init() {}

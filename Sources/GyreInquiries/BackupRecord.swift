@@ -2,7 +2,7 @@
 ///
 /// Records are stored and exchanged as JSON, so a field that is added must be optional.
 package struct BackupRecord: Codable, Hashable, Sendable {
-    /// The latest run.
+    /// One run of `gyre backup`. A record keeps only the latest.
     struct Run: Codable, Hashable, Sendable {
         var id: UInt64
         var started: UInt64
@@ -20,7 +20,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         var changed: UInt64
     }
 
-    /// A time that is further ahead than this comes from a wrong clock.
+    /// A timestamp that is further in the future than this is assumed to come from a wrong clock.
     private static let skewMillisecondsMax: UInt64 = 60_000
 
     /// The directory or S3 location.
@@ -107,7 +107,8 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         self.limit = Limit(milliseconds: milliseconds, since: self.limit?.since ?? time, changed: time)
     }
 
-    /// Records a start or a renewal. A second run is recorded only once the first has ended or fallen silent.
+    /// Records that a run has started or is still running. A second run is recorded only once the first has ended or
+    /// timed out.
     mutating func noteRunning(_ id: UInt64, at now: UInt64) {
         if let run = self.run, run.id == id {
             self.run?.heard = max(run.heard, now)
@@ -122,7 +123,8 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         self.succeeded = self.end(id, at: now)
     }
 
-    /// Records a failure, unless the run overlapped with another one. It was then refused, and the other run's result counts.
+    /// Records a failure, unless the run overlapped with another run. In that case it was refused, and the other run's
+    /// result counts.
     mutating func noteFailure(_ id: UInt64, elapsedMilliseconds: UInt64, at now: UInt64) {
         if self.isBusy(besides: id, at: now) { return }
         let started = now - min(now, elapsedMilliseconds)

@@ -6,7 +6,7 @@ package struct FoundingQuestion: Question {
     package struct Answer: Codable, Hashable, Sendable {
         /// The addresses of the seeds that are missing.
         package let seeds: [String]
-        /// How many nodes must found the cluster; nil if enough have met.
+        /// The number of nodes required to found the cluster; nil if enough nodes are present.
         package let foundersMin: Int?
 
         package init(seeds: [String], foundersMin: Int?) {

@@ -27,8 +27,8 @@ package struct Job: Codable, Hashable, Sendable {
 
 /// Asks a node which long-running tasks it runs or participates in.
 package struct JobsQuestion: Question {
-    /// The pages of one clear that a node has executed. No node knows the whole clear, because the client may send each
-    /// page to any node.
+    /// The pages that one node has executed of a request to clear a bucket. No node knows the whole operation, because
+    /// the client may send each page to any node.
     package struct ClearPart: Codable, Sendable {
         /// Identifies the clear to which a part belongs.
         package struct Subject: Codable, Hashable, Sendable {
@@ -93,7 +93,7 @@ package struct JobsQuestion: Question {
 
     package static let topic = Inquiry.Topic.jobs
 
-    /// The number of the only repair to report, which may be over. Older versions ignore it.
+    /// If set, only the repair with this ID is reported, even if it has ended. Older versions ignore this field.
     package let repair: UInt64?
 
     /// Asks about all jobs, or about one repair.

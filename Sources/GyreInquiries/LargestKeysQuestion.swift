@@ -44,7 +44,8 @@ package struct LargestKeysQuestion: Question {
     /// The number of keys to list.
     package let count: Int
 
-    /// Whether only collections that need a strict bucket are wanted, at least one per bucket. Nodes before 0.19.0 ignore it.
+    /// Whether to list only collections that need a strict bucket, at least one per bucket. Nodes before 0.19.0 ignore
+    /// it.
     package let onlyLargeCollections: Bool?
 
     package init(count: Int, onlyLargeCollections: Bool? = nil) {

@@ -5,7 +5,7 @@ package struct LinksQuestion: Question {
     package typealias Answer = [LinkFault]
 
     package static let topic = Inquiry.Topic.links
-    /// The status counter of the node's faults. Only nodes with a fault need to be asked.
+    /// The status counter that holds the number of the node's `LinkFault`s. Only nodes with a fault need to be asked.
     package static let counter = "links_failed"
 
     package init() {}
@@ -32,7 +32,7 @@ package struct LinkFault: Codable, Hashable, Sendable {
     package var kind: Kind
     /// A human-readable description of the failure.
     package var reason: String
-    /// The NodeID of the node that answered there, if it does not have this node's cluster ID.
+    /// The ID of the node that answered at `address`, if that node does not have this node's cluster ID.
     package var foreignNode: UInt64?
 
     /// Whether a process is running at the address.

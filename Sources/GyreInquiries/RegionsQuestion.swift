@@ -17,7 +17,7 @@ package struct RegionsQuestion: Question {
             self.removalCode = removal?.rawValue
         }
 
-        /// Why the region is no longer linked. A cause of a later version counts as a plain removal.
+        /// Why the region is no longer linked. An unknown cause from a later version is reported as `removed`.
         package var removal: RemovalCause? { self.removalCode.map { RemovalCause(rawValue: $0) ?? .removed } }
     }
 

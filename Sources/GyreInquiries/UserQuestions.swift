@@ -26,8 +26,8 @@ package struct UserTable: Question {
     package init() {}
 }
 
-/// Asks a node which users exist or were removed, and whether the mode was set, so that a restore does not undo those
-/// decisions.
+/// Asks a node which users exist or were removed, and whether the access mode was set, so that a restore does not undo
+/// those decisions.
 package struct KnownUsers: Question {
     /// The names of the users, without any secrets.
     package struct Answer: Codable, Sendable {

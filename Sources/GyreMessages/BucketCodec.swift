@@ -119,7 +119,7 @@ extension BucketRecord: GossipedRecord {
         var versions: [BucketVersion] = []
         for _ in BucketProperties.Key.allCases { versions.append(try BucketVersion(decoding: &buffer)) }
         let record = BucketRecord(name: name, properties: try BucketProperties(decoding: &buffer), versions: versions)
-        // A record has only one encoding.
+        // A record whose versions are all equal must use the short form, so that each record has only one encoding.
         guard record.hasPropertyVersions else { throw .invalid(field: "property versions") }
         return record
     }

@@ -26,8 +26,8 @@ package struct BucketRecord: Hashable, Sendable {
     /// One version for each `BucketProperties.Key`, in the order of the keys.
     private(set) var versions: [BucketVersion]
 
-    /// The hard limit on records in a table or a message. Merges may exceed the lower limit for new records, but never
-    /// this one.
+    /// The hard limit on records in a table or a message. Adding a record is subject to a lower limit, which merges may
+    /// exceed.
     package static let countMax = 4_096
 
     /// A record in which all properties, whether set or not, have the same version.
@@ -83,7 +83,8 @@ package struct BucketRecord: Hashable, Sendable {
         return record
     }
 
-    /// One version can have two values if a disk has lost synced data. The greater encoding then wins, so that all nodes agree.
+    /// Whether `other` has the later version of a property. One version can have two values if a disk has lost synced
+    /// data. The greater encoding then wins, so that all nodes agree.
     private func loses(_ key: BucketProperties.Key, to other: BucketRecord) -> Bool {
         let version = self.versions[key.rawValue]
         let otherVersion = other.versions[key.rawValue]

@@ -30,7 +30,7 @@ package struct ClearRequest: Hashable, Sendable {
 
 /// The result of clearing one page.
 package struct ClearedKeys: Hashable, Sendable {
-    /// The number of keys whose values from before the moment were deleted.
+    /// The number of keys whose values from before `ClearRequest.moment` were deleted.
     package var deleted: UInt64
     /// The start of the next page; nil if the range is finished. It never moves past a key whose delete failed.
     package var next: ListPosition?

@@ -61,7 +61,8 @@ package struct StatusReport: Hashable, Sendable {
     package static let clockBehind = "clock_behind_ms"
     /// The counter that is 1 while no majority of the members' clocks has confirmed the node's time.
     package static let clockUnconfirmed = "clock_unconfirmed"
-    /// The counter that says how far the reachable clocks are apart, in milliseconds, while the node refuses requests for that reason.
+    /// The counter that holds the difference between the clocks of the reachable nodes, in milliseconds. It is reported
+    /// while the node refuses requests because of that difference.
     package static let clockDispute = "clock_dispute_ms"
     /// The prefix of a counter whose name ends with a node ID. It counts the partitions in which that node has missed
     /// writes that no hint covers.
@@ -89,26 +90,29 @@ package struct StatusReport: Hashable, Sendable {
     /// The prefix of a counter whose name ends with a node ID. It holds how many milliseconds that node has been
     /// considered dead.
     package static let deadMilliseconds = "dead_milliseconds_"
-    /// The counter that is 1 if a degraded node answered without its disk. `keys`, `diskBytes` and `hints` are then unknown.
+    /// The counter that is 1 if a degraded node answered without reading its disk. `keys`, `diskBytes` and `hints` are
+    /// then unknown.
     package static let figuresMissing = "disk_figures_missing"
     /// The counter that is 1 if the node has found a damaged file in its store.
     package static let storeDamaged = "store_damaged"
     /// The counter that is 1 while the node is degraded and directs its clients to other nodes.
     package static let shedsClients = "sheds_clients"
-    /// The counter of the nodes that the default read and write quorums require.
+    /// The counter that holds the number of nodes that the default read and write quorums require.
     package static let quorumNodes = "quorum_nodes"
     /// The counter of partitions in which the node reaches no majority of the owners. It is absent without strict buckets.
     package static let partitionsWithoutMajority = "partitions_without_majority"
-    /// The counter of entries in the longest context that the node has recently written. It is absent below 512.
+    /// The counter that holds the number of entries in the longest causal context that the node has recently written.
+    /// It is absent below 512.
     package static let longContextEntries = "long_context_entries"
-    /// The token of that context's key. The status is also shown to users who may not see the names of keys.
+    /// The counter that holds the token of the key with that longest context. The key is not named, because not every
+    /// user who sees the status may see key names.
     package static let longContextToken = "long_context_token"
     /// The counter that is 1 while the answering node knows of a ring change in progress.
     package static let ringChanging = "ring_changing"
     /// The counter of transactions that are prepared at the answering node and not decided.
     package static let transactionsOpen = "transactions_open"
     /// The prefix of a counter whose name ends with a transaction ID, `_` and a node ID. It holds how many milliseconds
-    /// the transaction has waited for that decider.
+    /// the transaction has waited for that node, which is one of its `Parties.deciders`.
     package static let transactionWaits = "transaction_waits_"
     /// The counter that is 1 while transactions are not atomic because of a member's program or disk format.
     package static let transactionsOff = "transactions_off"
@@ -185,7 +189,7 @@ package enum ClientResponse: Hashable, Sendable {
     case stored(context: VersionVector, acks: UInt8, needed: UInt8)
     /// Canonical `Siblings` bytes with at least one version that has not expired.
     case found(record: ByteBuffer)
-    /// No live sibling; the context covers what was deleted.
+    /// The key has no live value. The context covers the deleted versions.
     case notFound(context: VersionVector)
     /// The answer to `status`.
     indirect case status(StatusReport)

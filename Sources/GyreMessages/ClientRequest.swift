@@ -64,7 +64,7 @@ package struct PutRequest: Hashable, Sendable {
     /// so only `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it. Sent from
     /// `FormatVersion.safeguards` on.
     package var skipsClientLimits = false
-    /// How much of a full disk's reserve it may use.
+    /// How much of the space reserved on a full disk the put may use.
     package var diskNeed = DiskNeed.addition
     /// The ballot of a write to a strict key. Only nodes set it, from `FormatVersion.ballots` on.
     package var proposal: WriteProposal?
@@ -133,8 +133,9 @@ package struct GetRequest: Hashable, Sendable {
     package var journal: JournalMark?
     /// Whether the answer is the record as it is stored, with its ballots and expired versions. Never on the wire.
     package var isRaw = false
-    /// Whether a locked read leaves open promises to the write that follows. A caller that then writes nothing must ask
-    /// whether the lock has left one open. Never on the wire.
+    /// Whether the caller of a locked read expects to write the key. That write then resolves any *open promise*, which
+    /// is a promised ballot above the stored one. A caller that writes nothing must check whether a promise is still
+    /// open. Never on the wire.
     package var expectsWrite = false
     /// Whether the reader knows that the journal has expiring fields, which the node cannot see in a tail. Sent from
     /// `FormatVersion.openPromises` on.
@@ -188,8 +189,8 @@ package indirect enum WriteRequest: Hashable, Sendable {
         @inline(never) get { if case .put(let put) = self { put.proposal } else { nil } }
     }
 
-    /// Whether the owner that receives this forwarded write may pass it on once, to avoid extending a long context.
-    /// Since `FormatVersion.openPromises`.
+    /// Whether the owner that receives this forwarded write may pass it on once, to avoid adding its own entry to a
+    /// long causal context. Since `FormatVersion.openPromises`.
     package var isDelegable: Bool {
         switch self {
         case .put(let put): put.isDelegable
@@ -203,7 +204,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
             guard case .put(let put) = self, case .overwrite = put.seen else { return false }
             guard !put.ifAbsent, put.time == nil, !put.skipsClientLimits else { return false }
             if put.metadata.isOfPlainValue { return true }
-            // `EXAT` and `PXAT` add an intent that contains only the expiry.
+            // A `SET` with `EXAT` or `PXAT` is still plain. Its metadata is an `Intent` that contains only the expiry.
             guard let expiry = put.metadata.intent?.expiry else { return false }
             return put.metadata == VersionMetadata.none.intending(Intent(expiry: expiry))
         }
@@ -310,7 +311,7 @@ package enum ClientRequest: Hashable, Sendable {
     package var diskNeed: DiskNeed {
         @inline(never) get { if case .write(.put(let put)) = self { put.diskNeed } else { .addition } }
     }
-    /// Whether it appends to a journal.
+    /// Whether the request appends to a journal.
     package var isAppending: Bool { self.metadata.isAppending }
     /// The metadata of a put. Use this accessor instead of pattern matching, which would copy the whole put.
     package var metadata: VersionMetadata {
@@ -325,9 +326,9 @@ package enum ClientRequest: Hashable, Sendable {
         case .write(.delete), .get, .list, .admin: 0
         }
     }
-    /// The transaction that it commits, if any.
+    /// The transaction that the request commits, if any.
     package var commit: ClientCommit? { if case .admin(.transact(let commit)) = self { commit } else { nil } }
-    /// The key operation that it asks for, if any.
+    /// The key operation that the request carries, if any.
     package var keyOperation: KeyOperationRequest? {
         if case .admin(.operate(let request)) = self { request } else { nil }
     }

@@ -1,7 +1,7 @@
 package import GyreBase
 
-/// What one node knows of another node's wall clock. A node that has just started learns from these what the clocks of
-/// unreachable members show.
+/// One node's estimate of another node's wall clock. A node that has just started uses these readings for the members
+/// that it cannot reach.
 package struct ClockReading: Hashable, Sendable {
     /// The node that has the clock.
     package let node: NodeID

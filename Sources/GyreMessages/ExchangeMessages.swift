@@ -155,8 +155,8 @@ package enum RepairMessage: Hashable, Sendable {
     case counts(id: UInt64, RepairCounts, isOver: Bool)
     /// Cancels the repair.
     case cancel(id: UInt64)
-    /// `owner` has missed a write in a partition that the sender does not own, and no hint covers it. The receiver is to compare
-    /// the partition with `owner`. Not answered; since `FormatVersion.safeguards`.
+    /// Reports that `owner` has missed a write that no hint covers, in a partition that the sender does not own. The
+    /// receiver must compare the partition with `owner`. Not answered. Since `FormatVersion.safeguards`.
     case missed(owner: NodeID, partition: UInt32)
 }
 
@@ -172,7 +172,7 @@ package struct Inspection: Hashable, Sendable {
     package var isCorrupt: Bool
     /// The owners for which this node stores hints about the object.
     package var hintsFor: [NodeID]
-    /// The sum of the leaf that the object belongs to; nil when the tree is not built.
+    /// The sum of the object's leaf in the Merkle tree; nil when the tree is not built.
     package var leaf: UInt64?
 
     package init() {

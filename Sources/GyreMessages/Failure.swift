@@ -23,7 +23,8 @@ package enum Failure: Error, Hashable, Sendable {
     case diskFull
     /// The result depends on the time, and the node cannot tell which of the clocks that it reaches is right. Nothing was changed.
     case clocksDisagree
-    /// The bucket is written only in its home, which is another region. `bucket` is its printable name, which an older node omits.
+    /// The bucket can be written only in its home region, which is not this one. `bucket` is its printable name, which
+    /// an older node omits.
     indirect case readOnly(BucketHome, bucket: String? = nil)
     /// The key is a list that is stored in segments, and the request cannot read segments.
     case longList
@@ -42,7 +43,7 @@ package enum Failure: Error, Hashable, Sendable {
 }
 
 extension Failure {
-    /// The cause of a `response` that is not the one that the request asked for.
+    /// Creates the failure for a `response` that is not the expected success.
     package init(_ response: ClientResponse) {
         if case .failed(let failure) = response { self = failure } else { self = .unexpectedResponse }
     }

@@ -7,8 +7,8 @@ package protocol GossipedRecord: Hashable, Sendable {
     /// The key that identifies and orders the records of one table.
     associatedtype Name: Hashable, Comparable, Sendable
 
-    /// The hard limit on records in a table or a message. Merges may exceed the lower limit for new records, but never
-    /// this one.
+    /// The hard limit on records in a table or a message. Adding a record is subject to a lower limit, which merges may
+    /// exceed.
     static var countMax: Int { get }
     /// The minimum size of an encoded record.
     static var encodedBytesMin: Int { get }

@@ -41,13 +41,14 @@ package struct Inquiry: Hashable, Sendable {
 
         /// The links to other regions.
         package static let regions = Self(rawValue: 22)
-        /// A `RegionChange`. The node itself answers this and the next two, and not in JSON.
+        /// A `RegionChange`. `Node` itself answers this topic, `regionBarrier` and `changes`, and does not use JSON.
         package static let changeRegions = Self(rawValue: 23)
         /// `ClientRequest.regionBarrier`.
         package static let regionBarrier = Self(rawValue: 24)
         /// A `FeedRequest`.
         package static let changes = Self(rawValue: 25)
-        /// Turn `strict-redis` on for the cluster. The node itself answers this and the next one, with an empty body.
+        /// Turn `strict-redis` on for the cluster. `Node` itself answers this topic and `strictRedisOff`, with an empty
+        /// body.
         package static let strictRedisOn = Self(rawValue: 26)
         /// Turn `strict-redis` off for the cluster.
         package static let strictRedisOff = Self(rawValue: 27)

@@ -21,7 +21,8 @@ package struct CollectionChange: Hashable, Sendable {
     /// The type that the key must have if it exists; nil accepts every type that the edits fit.
     package var kind: Collection.Kind?
     package var edits: [MemberEdit]
-    /// In a set, a hash or a sorted set, only members whose writes this context covers are removed; nil removes any member.
+    /// Limits removals from a set, a hash or a sorted set to members whose writes this context covers; nil for no
+    /// limit.
     package var seen: VersionVector?
     /// Whether the reply lists the members after the change.
     package var returnsMembers: Bool
@@ -123,13 +124,14 @@ package struct KeyOperationRequest: Hashable, Sendable {
     }
 }
 
-/// The reply to a `KeyOperationRequest`, unless that is a `Failure`.
+/// The reply to a `KeyOperationRequest` that did not end in a `Failure`.
 package enum KeyOutcome: Hashable, Sendable {
     /// The increment is stored. `sum` is the number that was read, plus the increment.
     case incremented(sum: Int64)
     /// The change is stored, or had no effect. `members` is present if the request asked for it.
     case changed(context: VersionVector, members: MemberListing?)
-    /// The read timed out, so nothing was written. After `Failure.timeout` the write may still take effect.
+    /// The read timed out, so nothing was written. This differs from `Failure.timeout`, after which the write may still
+    /// take effect.
     case readTimedOut
 }
 

@@ -24,7 +24,7 @@ package struct LastCopies: Hashable, Sendable {
         of gone: [NodeID], base: Ring, next: Ring?, state: RingState, members: [MemberRecord], isUp: (NodeID) -> Bool
     ) {
         let replicas = ReplicaHolders(base: base, next: next, state: state, members: members)
-        // A substitute that is still rebuilding lacks the data of the disk that it replaces.
+        // A replacement node that is still rebuilding does not yet have the data of the node that it replaces.
         let places = gone + gone.map { replicas.acting(for: $0) }.filter { replicas.isRebuilding($0) }
         // A removed owner may never have copied a partition from the leaving node that it displaced.
         let leavers = members.filter { $0.state == .leaving && gone.contains($0.node) }.map(\.node)

@@ -34,9 +34,10 @@ package enum RecordRole: UInt8, Hashable, Sendable {
     case copy = 0
     /// The replica accepts the record's ballot.
     case proposal = 1
-    /// The replica accepts the ballot only if the lock under which it promised that ballot is still held.
+    /// Like `proposal`, but only while the replica still holds the lock under which it promised that ballot.
     case confirmation = 2
-    /// A confirmation of versions that all owners of the lock already store. Since `FormatVersion.openPromises`.
+    /// Like `confirmation`, for versions that all owners that granted the lock already store. Since
+    /// `FormatVersion.openPromises`.
     case reaffirmation = 3
 }
 
@@ -81,8 +82,8 @@ package enum PeerMessage: Hashable, Sendable {
     indirect case lock(LockMessage)
     /// A message about a transaction over several objects.
     indirect case transaction(TransactionID, TransactionMessage)
-    /// What the sender's clocks show: the first message of a connection, and again from time to time.
-    /// `others` are the clocks of other members, since `FormatVersion.safeguards`.
+    /// The sender's clocks. This is the first message of a connection, and is repeated periodically. `others` are the
+    /// clocks of other members, since `FormatVersion.safeguards`.
     case clocks(wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [])
     /// A request for the receiver's clocks, or its answer. Requires `FormatVersion.openPromises`.
     indirect case clockProbe(tag: UInt64, ClockProbe)
@@ -165,9 +166,10 @@ package enum LockMessage: Hashable, Sendable {
     case promise(PromiseRequest)
     /// The ballot was too low; `counter` is the sender's ballot counter. With tag 0, the message only reports the counter.
     case outbid(tag: UInt64, counter: UInt64)
-    /// The same as `release`, from a holder that has no undecided proposal. It ends the promise too.
+    /// Like `release`, but also ends the promise. The lock holder sends it if it has no undecided proposal.
     case withdraw(tag: UInt64, name: ObjectName)
-    /// To a node that fills a partition: every new ballot must have a higher number than this. Not answered.
+    /// Tells a node that is fetching a partition that every new ballot must have a higher number than this. Not
+    /// answered.
     case floor(UInt64)
 }
 
@@ -185,7 +187,7 @@ package struct PromiseRequest: Hashable, Sendable {
     package enum Depth: Hashable, Sendable {
         case digest
         case record
-        /// The record, but of a journal only the entries after the mark.
+        /// The record. For a journal, only the entries after the mark.
         case tail(after: JournalMark)
     }
 

@@ -8,7 +8,7 @@ package struct ReplicaHolders: Sendable {
     private let next: Ring?
     private let state: RingState
     private let removed: Set<NodeID>
-    /// Maps the node ID of a lost disk to the node that has taken its place.
+    /// Maps the ID of a node that lost its disk to its *substitute*, the node that has taken its place.
     private let substitutes: [NodeID: NodeID]
     /// The substitutes that are still rebuilding. A substitute is complete when the ID that it replaces has been
     /// removed.
@@ -30,7 +30,7 @@ package struct ReplicaHolders: Sendable {
     /// The node that acts for `node`: itself, or the last one in its chain of substitutes.
     package func acting(for node: NodeID) -> NodeID {
         var acting = node
-        // Forged records may form a cycle.
+        // The loop is bounded, because forged member records may form a cycle.
         for _ in 0..<self.substitutes.count {
             guard let new = self.substitutes[acting] else { break }
             acting = new
@@ -53,6 +53,6 @@ package struct ReplicaHolders: Sendable {
     /// Whether `node` is rebuilding a lost disk.
     func isRebuilding(_ node: NodeID) -> Bool { self.rebuilding.contains(node) }
 
-    /// Whether a holder has a complete copy that belongs to the cluster.
+    /// Whether the copies on `node` count: it has not been removed, and is not rebuilding.
     package func hasCopy(_ node: NodeID) -> Bool { !self.removed.contains(node) && !self.isRebuilding(node) }
 }

@@ -12,7 +12,8 @@ package struct RestoreNote: Hashable, Sendable {
     /// "GYRN", then the version of the format.
     private static let magic: UInt32 = 0x4759_524E
     private static let version: UInt8 = 1
-    /// The size at which a page is closed. Even with a longest name appended, the page remains a small value.
+    /// The size at which a page of notes is closed. Even with the longest possible name appended, the page remains a
+    /// small value.
     private static let pageBytes = 11 << 10
     private static let bucket = RestoreNoteKeys.bucket
     private static let keyStart = RestoreNoteKeys.prefix
@@ -49,7 +50,7 @@ package struct RestoreNote: Hashable, Sendable {
 
     // MARK: - Pages
 
-    /// The key of a page of the notes about a partition of a backup.
+    /// The key that stores one page of the notes for one partition of a backup.
     package static func name(ofPage page: Int, partition: Int) throws -> ObjectName {
         try ObjectName(
             bucket: ByteBuffer(string: Self.bucket), key: ByteBuffer(string: "\(Self.keyStart)\(partition)/\(page)"))

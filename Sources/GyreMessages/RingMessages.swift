@@ -22,7 +22,7 @@ extension RingState {
     private static let documentVersion: UInt8 = 0x01
     /// The version byte of a state that includes N; since `FormatVersion.replicas`.
     private static let versionWithReplicas: UInt8 = 0x02
-    /// The prefix of a state with a committed cluster ID, and of one with a proposed ID; since `FormatVersion.clusterIdentity`.
+    /// The first byte of a state with a committed or a proposed cluster ID; since `FormatVersion.clusterIdentity`.
     private static let committedIDPrefix: UInt8 = 0x03
     private static let proposedIDPrefix: UInt8 = 0x04
     /// The minimum encoded size of a member: node, place, weight and length-prefixed zone.
@@ -35,8 +35,9 @@ extension RingState {
         return self.replicas == nil ? .first : .replicas
     }
 
-    /// Appends the cluster ID if there is one, a version byte, N of both rings if the state has it, the version, the owners, a flag for a
-    /// change, then its owners and marks.
+    /// Appends the cluster ID if there is one, the encoding's version byte, the current and next N if the state has
+    /// them, the ring version, the owners, and a flag for a change in progress. If that flag is set, the next owners
+    /// and the `RingMark`s follow.
     package func encode(into buffer: inout ByteWriter) {
         if let id = self.anyClusterID {
             buffer.writeInteger(self.clusterID == nil ? Self.proposedIDPrefix : Self.committedIDPrefix)

@@ -4,12 +4,13 @@ package import GyreMembership
 /// Why a node refuses the handshake of another: they belong to different clusters, partition the ring differently, or
 /// one cannot read the other's disk format.
 ///
-/// Both nodes log the reason. Its prefix tells the refused node that a cluster exists of which it is not a member.
+/// Both nodes log the reason. The fixed prefix of the text tells the refused node that it has reached a cluster of
+/// which it is not a member.
 package struct SettingsRefusal: Hashable, Sendable {
     private static let beginning = "settings differ: "
 
-    /// The N that a node sends in a handshake once its ring records N. The settings of two nodes then need not be
-    /// equal.
+    /// The placeholder for N that a node sends in a handshake once its ring records N. The `--replicas` settings of the
+    /// two nodes are then not compared.
     package static let replicasOfRing: UInt8 = 0
 
     /// The text that is sent on the wire.

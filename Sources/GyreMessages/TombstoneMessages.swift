@@ -19,8 +19,8 @@ package struct TombstoneMark: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { (a.token, a.digest) < (b.token, b.digest) }
 }
 
-/// The messages of tombstone collection, in protocol order (docs/internals/repair.md#garbage-collection). The leader
-/// numbers the rounds.
+/// The messages of tombstone collection, in protocol order (docs/internals/repair.md#garbage-collection). One member,
+/// the leader, runs and numbers the rounds.
 package enum TombstoneMessage: Hashable, Sendable {
     /// From the leader: list your tombstones, starting at a token. `view` is a hash of the members and their
     /// partitions.
@@ -34,8 +34,8 @@ package enum TombstoneMessage: Hashable, Sendable {
     case finishFor(round: UInt64, marks: [TombstoneMark])
     /// To every member: the operations that the sender began before `finish` have ended, and it stores no hints.
     case marker(round: UInt64)
-    /// To the leader: the sender has the markers of all members, and has not stored or read a hint since it sent its
-    /// own.
+    /// To the leader: the sender has received `marker` from all members, and has not stored or read a hint since it
+    /// sent its own `marker`.
     case quiet(round: UInt64)
     /// From the leader: remove these tombstones if their records still have the same digest.
     case drop(round: UInt64, marks: [TombstoneMark])

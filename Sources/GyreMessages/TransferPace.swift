@@ -10,7 +10,8 @@ package struct TransferPace: Hashable, Sendable {
     package var keysAlone: UInt64 = 57_000
     /// Keys per second when several nodes gain partitions.
     package var keysShared: UInt64 = 20_000
-    /// Whether each of these nodes fetches at the rate `keysShared`. Older versions divide the rate among them.
+    /// Whether each node that gains partitions fetches at the rate `keysShared`. Older versions divide the rate among
+    /// those nodes.
     package var isPerNode = false
     /// Bytes fetched per second.
     package var bytes: UInt64 = 64 << 20

@@ -4,15 +4,17 @@ package import GyreBase
 package struct Welcome: Hashable, Sendable {
     /// The protocol version that both sides use.
     package var protocolVersion: UInt16
-    /// The name of the listener's cluster.
+    /// The name of the accepting node's cluster.
     package var cluster: String
-    /// The listener.
+    /// The accepting node.
     package var node: NodeID
-    /// The listener's region. Only peers are told.
+    /// The accepting node's region. It is sent only to peers.
     package var region: String?
-    /// The listener's cluster ID; nil if it has none yet, or if either side is older than `FormatVersion.clusterIdentity`.
+    /// The accepting node's cluster ID; nil if it has none yet, or if either side is older than
+    /// `FormatVersion.clusterIdentity`.
     package var clusterID: ClusterID?
-    /// The name of an unreachable owner that had the dialling peer's address. A wiped node recognizes its cluster by it.
+    /// The name of an unreachable owner that had the connecting peer's address. A node whose disk was wiped uses it to
+    /// recognize its cluster.
     package var missingOwner: String?
 
     package init(

@@ -14,11 +14,12 @@ extension WriteRequest {
         }
     }
 
-    /// Like `asPut`, but supersedes only versions of the `record` that was read under the lock. A higher ballot may
-    /// drop the put, and must then find every other version intact.
+    /// Like `asPut`, but supersedes only the versions in `record`, which was read under the key's lock. A higher ballot
+    /// may drop the put, and every other version must then still be intact.
     package func asPut(limitedTo record: ByteBuffer) -> PutRequest {
         var put = self.asPut
-        // No ballot drops a replay, and its context must cover the writes of the other region that it contains.
+        // Do not limit a put that replays another region's journal. No ballot drops it, and its context must cover the
+        // replayed writes.
         if put.metadata.intent?.has(.replays) == true { return put }
         let read = (try? Siblings.context(of: record)) ?? VersionVector()
         switch put.seen {

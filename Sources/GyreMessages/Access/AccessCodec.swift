@@ -194,7 +194,7 @@ extension UserVersion {
 }
 
 extension AccessRecord {
-    /// Appends the user name and the user's versions. The mode record is encoded with an empty name.
+    /// Appends the user name and the user's versions. The record of the access mode is encoded with an empty name.
     package func encode(into buffer: inout ByteWriter) {
         switch self {
         case .mode(let record):

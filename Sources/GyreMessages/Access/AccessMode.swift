@@ -43,8 +43,9 @@ package struct AccessModeRecord: Hashable, Comparable, Sendable {
         self.node = node
     }
 
-    /// Later records are greater. Of two concurrent records, the stricter one wins. An accidental lockout is noticed at
-    /// once and can be fixed through the socket in the data directory, but accidental open access goes unnoticed.
+    /// Later records are greater. Of two concurrent records, the stricter one wins, because that mistake is safer. An
+    /// accidental lockout is noticed at once and can be fixed through the socket in the data directory, but accidental
+    /// open access goes unnoticed.
     package static func < (a: Self, b: Self) -> Bool {
         (a.counter, a.mode, a.node) < (b.counter, b.mode, b.node)
     }

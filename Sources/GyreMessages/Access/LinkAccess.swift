@@ -16,7 +16,8 @@ package struct LinkAccess: Hashable, Sendable {
     /// The mode that the node enforces.
     package var inForce: AccessMode { max(self.stored ?? .off, self.least) }
 
-    /// The form in a `LinkHello`: the stored mode, which may be empty, followed by a colon and `least` unless that is `off`.
+    /// The text sent in a `LinkHello`, as `STORED:LEAST`. `STORED` is empty if `stored` is nil, and `:LEAST` is omitted
+    /// if `least` is `off`.
     package var text: String {
         (self.stored?.text ?? "") + (self.least == .off ? "" : ":\(self.least.text)")
     }
@@ -28,7 +29,7 @@ package struct LinkAccess: Hashable, Sendable {
         guard self.text == text else { return nil }
     }
 
-    /// Why this node, which is in `region`, must not be connected to a node of `otherRegion`; nil if it may be.
+    /// Returns why this node, which is in `region`, must not connect to a node of `otherRegion`, or nil if it may.
     ///
     /// Stored modes may differ, because they are exchanged over the connection. The text is worded to be correct at
     /// both ends.
@@ -40,7 +41,8 @@ package struct LinkAccess: Hashable, Sendable {
     /// Like `objection(in:to:in:)`, but for a new link, which also must not replace a mode that an operator has set.
     package func objection(in region: String, toLinking other: LinkAccess, in otherRegion: String) -> String? {
         if let reason = self.objection(in: region, to: other, in: otherRegion) { return reason }
-        // Either stored mode may win. That changes nothing if `--auth` overrides both at both ends.
+        // Linking may keep either stored mode. That is harmless only if `--auth` in both regions is at least as strict
+        // as both.
         guard let local = self.stored, let theirs = other.stored, local != theirs,
             max(local, theirs) > min(self.least, other.least)
         else { return nil }

@@ -2,6 +2,6 @@
 package enum RestoreNoteKeys {
     /// The bucket, which clients may also use for other keys.
     package static let bucket = "gyre"
-    /// What the keys of the notes begin with.
+    /// The prefix of the keys that store `RestoreNote`s.
     package static let prefix = "restored/"
 }

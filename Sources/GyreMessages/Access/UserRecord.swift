@@ -4,7 +4,7 @@ import NIOCore
 
 /// The state of a user after one change.
 package struct UserVersion: Hashable, Sendable {
-    /// The revocations that this version reflects. For each node that accepted one, it has the dot of the latest.
+    /// The revocations that this version reflects: the dot of the latest revocation that each node has accepted.
     package let taken: VersionVector
     /// One more than the highest counter of the versions that this one replaces.
     package let counter: UInt64
@@ -54,8 +54,8 @@ package struct UserRecord: Hashable, Sendable {
     /// The maximum number of versions. It is reached only if this many nodes concurrently revoke rights of the same
     /// user. Versions may then have been dropped, so the user has no rights until the next change.
     package static let versionsMax = 16
-    /// The hard limit on users in a table or a message. Merges may exceed the lower limit for adding users, but never
-    /// this one.
+    /// The hard limit on users in a table or a message. Adding a user is subject to a lower limit, which merges may
+    /// exceed.
     package static let countMax = 4_096
 
     package init(name: UserName, version: UserVersion) {

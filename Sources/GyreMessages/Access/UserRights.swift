@@ -195,7 +195,7 @@ extension UserRights {
         return false
     }
 
-    /// Afterwards the user has none of the permissions on any bucket of the scope.
+    /// Removes the permissions of `revoked` on every bucket of its scope. Throws if a wider grant still includes them.
     private mutating func revoke(_ revoked: Grant) throws(UserChangeError) {
         try Self.check(revoked)
         for index in self.grants.indices where revoked.scope.covers(self.grants[index].scope) {

@@ -1,13 +1,15 @@
 /// A message between the coordinator of a cut and the other members. Since `FormatVersion.backupCuts`.
+///
+/// A *cut* consists of one read-only *view* of each node's store, all opened while no node acknowledges a write.
 package enum CutMessage: Hashable, Sendable {
     /// Why a member does not participate.
     package enum Refusal: UInt8, Sendable {
         // On the wire; never renumber.
-        /// It is starting, stopping or being rebuilt, or its disk does not work. It counts as down.
+        /// The member is starting, stopping or being rebuilt, or its disk does not work. It counts as down.
         case unavailable = 1
-        /// It takes part in another cut, or has too many views.
+        /// The member takes part in another cut, or has too many open views.
         case busy = 2
-        /// Its ring is changing, or differs from the coordinator's.
+        /// The member's ring is changing, or differs from the coordinator's.
         case ringChanging = 3
     }
 

@@ -1,7 +1,9 @@
 package import GyreBase
 package import NIOCore
 
-/// What a backup asks of a node (docs/internals/backups.md). Since `FormatVersion.backupCuts`.
+/// A backup's request to a node (docs/internals/backups.md). Since `FormatVersion.backupCuts`.
+///
+/// A backup copies a *cut*: one read-only *view* of each node's store, all opened while no node acknowledges a write.
 package enum CutRequest: Hashable, Sendable {
     /// Coordinate one attempt at a cut, in which no node delays its replies for longer than the limit. Answered by
     /// `report`.
@@ -18,7 +20,7 @@ package enum ViewQuestion: Hashable, Sendable {
     case close
     /// The same as `AdminRequest.compare`. Answered by `compared`.
     case compare(partition: UInt32, ExchangeQuestion)
-    /// The records of transactions that follow a key. Answered by `transactions`.
+    /// Requests the stored transaction records whose keys sort after `after`. Answered by `transactions`.
     case transactions(after: ByteBuffer?)
     /// The partitions that have objects. Answered by `partitions`.
     case storedPartitions
@@ -40,7 +42,8 @@ package enum CutResponse: Hashable, Sendable {
     case compared(ExchangeAnswer, isDamaged: Bool)
     /// Records of transactions, and whether no further ones follow.
     case transactions([StoredTransaction], isComplete: Bool)
-    /// Partitions in ascending order. `target` is nil for objects, and if there are no further hints.
+    /// Partitions in ascending order. `target` is the node that their hints are for. It is nil in the answer to
+    /// `storedPartitions`, and if there are no further hints.
     case partitions([UInt32], target: NodeID?, isDamaged: Bool)
 }
 
@@ -109,6 +112,6 @@ package struct CutReport: Hashable, Sendable {
 }
 
 extension ClientRequest {
-    /// Whether it is a `CutRequest`, for this node or another one.
+    /// Whether this is a `CutRequest`, either direct or relayed to another node.
     package var isCut: Bool { if case .admin(.cut) = self.unrelayed { true } else { false } }
 }

@@ -4,7 +4,8 @@ package import NIOCore
 /// A reader's position in the change log of one node.
 package struct FeedPlace: Field, Hashable, Sendable {
     package var node: NodeID
-    /// The ID of the run of the log that issued the position. The first run of an epoch has the epoch as its ID.
+    /// The ID of the log's *run* that issued the position. Each start of the node begins a new run. The first run of an
+    /// *epoch*, a period in which the log has missed nothing, has the epoch as its ID.
     package var epoch: UInt64
     package var position: UInt64
     /// Whether the node is leaving and will log no further changes.
@@ -65,7 +66,7 @@ package struct FeedRequest: Field, Hashable, Sendable {
 /// A key that has changed.
 package struct FeedName: Field, Hashable, Sendable {
     package var name: ObjectName
-    /// How many owners can be reached. The change may be on only one, so all of them have to be read.
+    /// The number of reachable owners. The change may be on only one owner, so all of them have to be read.
     package var reads: UInt64
 
     package init(name: ObjectName, reads: UInt64) {
@@ -104,8 +105,8 @@ package struct FeedPage: Field, Hashable, Sendable {
 extension FeedCursor {
     /// The cursor of a reader that has received a part of the page that ends at `end`.
     ///
-    /// The reader resumes at the first place of each node. The second place lets a node that was restored from a copy
-    /// detect that the reader has seen changes which it no longer has.
+    /// It has up to two `FeedPlace`s for each node. The reader resumes at the first. The second, from `end`, lets a
+    /// node that was restored from a copy detect that the reader has seen changes which the node no longer has.
     package func withinPage(endingAt end: FeedCursor) -> FeedCursor {
         var starts: [NodeID: FeedPlace] = [:]
         var places: [FeedPlace] = []

@@ -2,7 +2,8 @@ package import GyreBase
 
 /// A region's progress in receiving the keys that another region had when the two were linked.
 package struct FirstFill: Field, Hashable, Sendable {
-    /// Of two reports, the one with the higher number wins. The numbers are stored and sent; never renumber them.
+    /// How far the transfer has progressed. Of two reports, the higher stage wins. The numbers are stored and sent;
+    /// never renumber them.
     package enum Stage: UInt64, Hashable, Sendable {
         case running = 1
         /// As `running`, in a region that had no keys of its own. Its nodes are not ready for clients.

@@ -4,7 +4,7 @@ package import GyreBase
 package struct LinkInventory: Field, Hashable, Sendable {
     /// The present and former nodes of the cluster and of the regions that it is linked with.
     package var nodes: [NodeID] = []
-    /// The nodes that its restore notes name.
+    /// The nodes that the cluster's `RestoreNote`s name as their source.
     package var restoredFrom: [NodeID] = []
     package var users: [UserName] = []
     package var removedUsers: [UserName] = []
@@ -28,11 +28,11 @@ package struct LinkInventory: Field, Hashable, Sendable {
 
 /// The messages with which two clusters look for conflicts before their first link; since `FormatVersion.clusterIdentity`.
 package enum LinkCheckMessage: Field, Hashable, Sendable {
-    /// Both ends send this every second, because the connection has no pings yet.
+    /// A keepalive. Both ends send it every second, because the connection has no pings yet.
     case working
-    /// The invited node sends this once.
+    /// The inventory of the cluster that is being added. Its node sends this once.
     case inventory(LinkInventory)
-    /// The inviting node asks for a page of keys.
+    /// The node that requested the link asks for a page of keys.
     case list(from: ListPosition)
     /// The keys of all buckets in storage order. `next` is nil after the last page.
     case keys([ObjectName], next: ListPosition?)

@@ -2,7 +2,7 @@ package import GyreBase
 package import GyreCausality
 package import GyreRing
 
-/// One run of a node, and the upper limit of the dots that were reserved on its disk when it started.
+/// One run of a node. `floor` is the upper limit of the dots that were reserved on its disk when it started.
 package struct NodeIncarnation: Field, Hashable, Sendable {
     package var number: UInt64
     package var floor: UInt64
@@ -146,11 +146,11 @@ package struct LinkShare: Field, Hashable, Sendable {
 
 /// What one node still has to send to the region that asks.
 package struct LinkBacklog: Field, Hashable, Sendable {
-    /// The age of its oldest unacknowledged change.
+    /// The age of the node's oldest unacknowledged change.
     package var lagMilliseconds: UInt64
-    /// The partitions that it has to compare.
+    /// The number of partitions that the node still has to compare.
     package var uncompared: UInt64
-    /// The bytes of records that it has sent since it started.
+    /// The bytes of records that the node has sent since it started.
     package var sentBytes: UInt64
 
     package init(lagMilliseconds: UInt64, uncompared: UInt64, sentBytes: UInt64) {
@@ -174,7 +174,7 @@ package struct RegionBeat: Field, Hashable, Sendable {
     package var table: UInt64
     /// For how many more milliseconds the change log is kept for readers of the feed.
     package var watchedFor: UInt64
-    /// Incremented when a write may be missing from all logs that are being sent.
+    /// Incremented when a write may be missing from every change log that is sent to other regions.
     package var losses: UInt64
     package var links: [LinkShare]
 

@@ -14,8 +14,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case table(region: String, [RegionRecord])
     /// The sender's view of its region. It is sent at the start and after each change.
     case view(RegionView)
-    /// Sent every second with the monotonic time, the latest timestamp, the upper limit of reserved dots, and the hash
-    /// of the table.
+    /// Sent every second with the sender's monotonic time, its latest timestamp, the upper limit of its reserved dots,
+    /// and the hash of its table of regions.
     case ping(sent: UInt64, date: UInt64, ceiling: UInt64, table: UInt64)
     /// The answer to `ping`, with the sender's cluster time.
     case pong(sent: UInt64, wall: UInt64)
@@ -23,8 +23,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case records(tag: UInt64, [NamedRecord])
     /// The answer to `records`. `but` lists the records that were not merged.
     case merged(tag: UInt64, but: [Unmerged])
-    /// Asks a node whose table has this hash to merge `homes`, finish its writes in flight, and answer when all other
-    /// regions have those writes.
+    /// Asks a node whose table of regions has this hash to merge `homes`, finish its writes in flight, and answer when
+    /// all other regions have those writes.
     case flush(tag: UInt64, table: UInt64, homes: [BucketRecord])
     /// The answer to `flush`.
     case flushed(tag: UInt64)
@@ -34,21 +34,21 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case readLog(tag: UInt64, FeedRequest)
     /// The answer to `readLog`. `names` is nil if some changes were lost.
     case logRead(tag: UInt64, FeedPlace, names: [ObjectName]?)
-    /// The last message to a copied cluster, which must then unlink itself. This and the following cases need
-    /// `FormatVersion.clusterIdentity`.
+    /// The last message to a cluster that runs on copied disks, which must then unlink itself. This and the following
+    /// cases need `FormatVersion.clusterIdentity`.
     case copyRefused(reason: String, by: UInt64, RemovalCause)
-    /// A part of the check before a first link.
+    /// A part of the conflict check before two regions are first linked.
     case check(LinkCheckMessage)
     /// Asks what the receiver has not yet sent to the sender's region.
     case askBacklog(tag: UInt64)
     /// The answer to `askBacklog`.
     case backlog(tag: UInt64, LinkBacklog)
-    /// Like `records`, but the receiver may replay journals, except those at the indices in `exact`. This and the
-    /// following cases need `FormatVersion.regionReplay`.
+    /// Like `records`, but the receiver may replay a journal's entries into its own (`ReplayRequest`), except for the
+    /// records at the indices in `exact`. This and the following cases need `FormatVersion.regionReplay`.
     case changes(tag: UInt64, [NamedRecord], exact: [UInt64])
     /// As `merged`, if some of the records that were not merged are tails with a gap before them.
     case mergedWithGaps(tag: UInt64, but: [Unmerged], [JournalGap])
-    /// Inside a region: the first fills that the sender knows of.
+    /// Tells a member of the same region about every `FirstFill` that the sender knows of.
     case fills([FirstFill])
 
     package func encode(into writer: inout ByteWriter) {

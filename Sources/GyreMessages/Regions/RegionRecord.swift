@@ -13,7 +13,7 @@ package struct RegionRecord: GossipedRecord, Field {
     package let name: UInt64
     /// The human-readable name of the region.
     package let region: String
-    /// Nil while the region is linked.
+    /// Why the region was unlinked; nil while it is linked.
     package var removal: RemovalCause?
     /// The addresses to try while none of the region's nodes answers, and the version of that list.
     package var (seeds, seedsVersion): ([String], UInt64)

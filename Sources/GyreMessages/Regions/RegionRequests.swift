@@ -30,8 +30,8 @@ package struct RegionChange: Field, Hashable, Sendable {
 }
 
 extension ClientRequest {
-    /// Answered when every region has all writes that any region made before the request, and also the writes made
-    /// while those were being delivered.
+    /// A request that is answered when every region has all writes that any region made before it, and also the writes
+    /// made while those were being delivered.
     package static let regionBarrier = Self.admin(.inquire(Inquiry(topic: .regionBarrier, body: ByteBuffer())))
 }
 

@@ -4,13 +4,13 @@ package import GyreBase
 ///
 /// All causes except `removed` need `FormatVersion.clusterIdentity`, and are stored only in the region that they concern.
 package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
-    /// An operator removed it in another region, or its format cannot store the actual cause.
+    /// An operator removed the region from another region, or the region's format cannot store the actual cause.
     case removed = 1
-    /// Another region was still connected to the nodes whose disks were copied.
+    /// The cluster runs on copied disks, and another region was still connected to the original nodes.
     case copy = 2
-    /// Another region had seen a later state of its disks.
+    /// The region's disks were restored from an older copy, and another region had seen their later state.
     case putBack = 3
-    /// Its nodes were started with `--region-links off`.
+    /// The region's nodes were started with `--region-links off`.
     case linksOff = 4
 
     /// The name in JSON documents.

@@ -1,16 +1,17 @@
 package import GyreBase
 package import GyreCausality
 
-/// What a node asks of its executor for a collection that several regions write
+/// A node's request to its executor to merge the versions of a collection that several regions write
 /// (docs/internals/regions.md#replaying-journals).
 package struct ReplayRequest: Sendable {
     /// What is done under the key's lock.
     package enum Action: Sendable {
         /// Merge another region's journal, or its tail, into the local journal.
         case merge(Siblings)
-        /// Replace the siblings of the key by one version, if it still exists.
+        /// Replace the siblings of the key with one version, if the key still exists.
         case joinSiblings
-        /// The same after a delete has arrived. If no member is left, the siblings are replaced by a delete marker.
+        /// Like `joinSiblings`, after a delete has arrived. If no member is left, the siblings are replaced with a
+        /// delete marker.
         case joinSiblingsAfterDelete
     }
 
@@ -29,7 +30,7 @@ package enum ReplayOutcome: Equatable, Sendable {
     case stored
     /// The key already contained all the writes.
     case known
-    /// The entries depend on writes that the key, which has this context, does not have.
+    /// The journal entries depend on writes that the local key lacks. The payload is the key's context.
     case lacksWrites(VersionVector)
     /// The versions can be merged only as siblings.
     case notPossible

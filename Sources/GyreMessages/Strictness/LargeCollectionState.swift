@@ -1,18 +1,19 @@
 /// A state of a large collection that `gyre status` reports. The raw value is the name of a counter in the status report.
 package enum LargeCollectionState: String, CaseIterable, Sendable {
-    /// It is writable, and its database stays strict at any cluster size only because `strict-redis` is on.
+    /// The collection is writable, but only `strict-redis` keeps its database strict at any cluster size.
     case needsStrictRedis = "large_collections_need_strict_redis"
-    /// It is writable, but its database has `sloppy=on` and is strict only until the cluster exceeds N nodes.
+    /// The collection is writable, but its database has `sloppy=on` and is strict only until the cluster exceeds N
+    /// nodes.
     case readOnlyAfterJoin = "large_collections_read_only_after_join"
-    /// It is read-only because the cluster is linked to another region.
+    /// The collection is read-only because the cluster is linked to another region.
     case linked = "large_collections_linked"
-    /// It is read-only because `strict-redis` is off.
+    /// The collection is read-only because `strict-redis` is off.
     case strictRedisOff = "large_collections_strict_redis_off"
-    /// It is read-only because its bucket allows fallbacks regardless of `strict-redis`.
+    /// The collection is read-only because its bucket allows fallbacks regardless of `strict-redis`.
     case sloppy = "large_collections_sloppy"
-    /// It is read-only because the R or W of its bucket is below a majority.
+    /// The collection is read-only because the R or W of its bucket is below a majority.
     case smallQuorum = "large_collections_small_quorum"
-    /// It is read-only because its bucket has `conflicts=siblings`.
+    /// The collection is read-only because its bucket has `conflicts=siblings`.
     case siblings = "large_collections_siblings"
 
     /// Whether one of the nodes that sent `reports` has a collection in this state.

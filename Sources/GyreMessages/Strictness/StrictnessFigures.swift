@@ -1,4 +1,5 @@
-/// What one node says about strict keys in its status report. It names no buckets, so it needs no permission to list them.
+/// The statistics about strict keys in one node's status report. They name no buckets, so reading them needs no `list`
+/// permission.
 package struct StrictnessFigures: Hashable, Sendable {
     /// Numbers of Redis databases and of other buckets.
     package struct Count: Hashable, Sendable {
@@ -22,7 +23,7 @@ package struct StrictnessFigures: Hashable, Sendable {
     package var inForce = Count()
     /// Buckets whose guarantee has not begun.
     package var waiting = Count()
-    /// The earliest step that one of those buckets waits for.
+    /// The earliest step that any of the `waiting` buckets waits for.
     package var wait: StrictGuarantee?
     /// Redis databases that allow fallbacks only because `strict-redis` is off.
     package var sloppyByDefault: UInt64 = 0

@@ -1,6 +1,6 @@
 /// What the members of a cluster tell each other about strict keys; safe to lose, repeat and reorder.
 package enum StrictnessMessage: Hashable, Sendable {
-    /// The replication of the stored records.
+    /// Gossip that replicates the `StrictnessRecord`s.
     case table(GossipMessage<StrictnessRecord>)
     /// The sender's part in switching buckets to strict keys.
     case progress(SwitchProgress)
@@ -8,7 +8,8 @@ package enum StrictnessMessage: Hashable, Sendable {
 
 /// One node's progress in switching buckets to strict keys.
 package struct SwitchProgress: Hashable, Sendable {
-    /// The steps of a round. A node begins a step when all members have finished the previous one.
+    /// The steps of a *round*, one attempt to switch a set of buckets. A node begins a step when all members have
+    /// finished the previous one.
     package enum Stage: UInt8, Comparable, Sendable {
         // On the wire; never renumber.
         /// The node knows which buckets are switching.
@@ -30,7 +31,7 @@ package struct SwitchProgress: Hashable, Sendable {
     package var round: UInt64
     /// The last step of that round that the node has finished.
     package var stage: Stage
-    /// Whether the node may hold keys of those buckets. Final from `Stage.delivered` on.
+    /// Whether the node may store keys of the switching buckets. It does not change from `Stage.delivered` on.
     package var mayHaveKeys: Bool
 
     /// The defaults describe a node that has nothing to switch.

@@ -71,9 +71,10 @@ extension StrictnessRecord: GossipedRecord {
         static let bucket: UInt8 = 2
     }
 
-    /// The setting, the Redis databases, and every bucket that can have properties.
+    /// The maximum number of records: one for the setting, each Redis database and each bucket that can have
+    /// properties.
     package static let countMax = 1 + BucketName.redisDatabases.count + BucketRecord.countMax
-    /// The kind and the counter.
+    /// The minimum encoded size of a record: the kind and the counter.
     package static let encodedBytesMin = 2
     /// The error for records that are not sorted by name.
     package static let disorder = DecodeError.invalid(field: "strictness order")

@@ -22,7 +22,7 @@ package enum TransactionOutcome: UInt8, Sendable {
 
 /// The number of a Paxos proposal.
 package struct Ballot: Hashable, Comparable, Sendable {
-    /// The coordinator's ballot, which needs no promises.
+    /// The coordinator's ballot, which skips the prepare phase of Paxos.
     package static let zero = Ballot(round: 0, nonce: 0)
 
     /// Higher than every round that the proposer has seen.
@@ -37,7 +37,7 @@ package struct Ballot: Hashable, Comparable, Sendable {
 
 /// An outcome that is proposed under a ballot.
 package struct Proposal: Hashable, Sendable {
-    /// What a coordinator proposes.
+    /// The coordinator's proposal: to commit, under ballot zero.
     package static let first = Proposal(.commit, .zero)
 
     package let outcome: TransactionOutcome
@@ -93,7 +93,7 @@ package enum TransactionMessage: Hashable, Sendable {
     case done
     /// Delete the state of the transaction, because all holders are done or its commit will never be proposed.
     case forget
-    /// Asks when a transaction last wrote a key whose token ends in one of these bit patterns.
+    /// Asks when a transaction last wrote a key whose token has one of these values in its low 16 bits.
     case probe([UInt16])
     /// The answer to `probe`: the minimum time since that write, or 0 while such a transaction is prepared.
     case probed(microseconds: UInt64)
@@ -102,7 +102,8 @@ package enum TransactionMessage: Hashable, Sendable {
     indirect case vote(VoteRequest)
     /// The records match and the locks are still held. This answers a `vote` without a preparation.
     case validated
-    /// The sender has never prepared the transaction, and never will. Unlike `refused`, this also holds after a restart.
+    /// The sender has never prepared the transaction, and never will. Unlike `refused`, this remains true after a
+    /// restart.
     case declined(hasOtherRecords: Bool)
 }
 

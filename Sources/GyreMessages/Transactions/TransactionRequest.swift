@@ -17,20 +17,20 @@ package enum TransactionRequest: Sendable {
     /// them. Fails with `timeout` if a key stays locked by another request. With `defersValidation`, a read may return
     /// a stale record, and the commit then fails with `conflict`.
     case begin(RequestID, [ObjectName], defersValidation: Bool = false)
-    /// Locks more keys. They are out of lock order, so to avoid deadlock it never waits for a request that might wait
-    /// for it.
+    /// Locks more keys. They are out of lock order, so to avoid deadlock the transaction never waits for a request that
+    /// might be waiting for it.
     case extend(RequestID, [ObjectName])
     /// Applies all writes atomically, if the locks are still held.
     case commit(RequestID, [WriteRequest])
     /// Confirms the reads of a transaction that will not commit, if their validation was deferred.
     case validate(RequestID)
-    /// Confirms that no transaction has written these keys since they began to be read without locks.
+    /// Confirms that no transaction has written these keys after `since`, when a read without locks began.
     case confirm([ObjectName], since: Instant)
 }
 
 /// Why commands that belong together have not run as one transaction.
 package enum TransactionShortfall: Sendable {
-    /// They were too large, and ran in parts.
+    /// The commands were too large, and ran in parts.
     case split
     /// A member runs an older program, or most owners of a key are dead.
     case notAtomic

@@ -1,7 +1,8 @@
 package import GyreBase
 package import GyreCausality
 
-/// Asks a holder to compare its records with those that the coordinator has read elsewhere, and then to vote.
+/// Asks a *holder*, an owner that has granted locks to a transaction, to compare its records with those that the
+/// coordinator has read elsewhere, and then to vote.
 package struct VoteRequest: Hashable, Sendable {
     /// A strict key that the coordinator has read from another holder.
     package struct Read: Hashable, Sendable {
@@ -29,7 +30,7 @@ package struct VoteRequest: Hashable, Sendable {
         /// How much of a full disk's reserve the records may use.
         package let need: DiskNeed
         /// Whether the coordinator has prepared, so that the receiver's vote completes the quorum. The receiver then
-        /// accepts the commit in the write that prepares it.
+        /// prepares and accepts the commit in one disk write.
         package let completesQuorum: Bool
 
         /// Creates the preparation for one holder.
@@ -45,7 +46,7 @@ package struct VoteRequest: Hashable, Sendable {
     package let grant: UInt64
     /// The keys to compare.
     package let reads: [Read]
-    /// Nil for a transaction that writes nothing.
+    /// What the receiver stores if its records match; nil for a transaction that writes nothing.
     package let preparation: Preparation?
 
     /// Creates the request for one holder.

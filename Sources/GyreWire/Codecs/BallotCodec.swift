@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
-/// The last byte of `replicate` has the role of the record in its high four bits, and the need in its low four bits.
+/// The last byte of `replicate` has the role of the record in its high four bits, and the `DiskNeed` in the low four.
 /// The byte is omitted if it is zero. Depending on the role, the receiver does the following:
 ///
 /// - 0 copy: merges the record. This is the role of all repairs, and of all writes to keys that are not strict.

@@ -231,8 +231,8 @@ extension ClientRequest {
 /// - 1: Write only if the key is absent.
 /// - 2: A TTL is present. From format 13 on, 2⁶⁴ − 1 means no TTL, regardless of the bucket's setting.
 /// - 4: A timestamp (hybrid time) is present. Used in forwarded puts and by `gyre restore`.
-/// - 8: The need is an update.
-/// - 16: The need is a removal. This flag and flag 8 are mutually exclusive.
+/// - 8: The `DiskNeed` is an update.
+/// - 16: The `DiskNeed` is a removal. This flag and flag 8 are mutually exclusive.
 /// - 32: The limits for clients do not apply.
 /// - 64: A cluster ID and a ballot are present. Only nodes set this flag, and a client's put that has it is rejected.
 /// - 128: The put is a plain `SET`, for which no owner has made a promise. It requires flag 64.

@@ -1,7 +1,8 @@
 import GyreBase
 import GyreMessages
 
-/// Readings fill the rest of a `clocks` frame and have no count, so a frame without any is the same in all protocol versions.
+/// Clock readings fill the rest of a `clocks` frame and have no count, so a frame without readings is the same in all
+/// protocol versions.
 extension ClockReading {
     static func encode(_ readings: [ClockReading], into buffer: inout ByteWriter) throws(DecodeError) {
         guard readings.count <= WireLimits.membersMax else { throw .invalid(field: "clock readings") }

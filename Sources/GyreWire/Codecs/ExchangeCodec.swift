@@ -291,7 +291,7 @@ extension RepairCounts {
 /// An inspection consists of the counted record without its values, u64 digest, u64 bytes, flag corrupt, a list (≤ 255)
 /// of the nodes for which the sender stores hints, and an optional u64 leaf hash.
 extension Inspection {
-    /// Appends the heads, digest, size, corrupt flag, targets of hints, and the optional leaf hash.
+    /// Appends `heads`, the digest, the size, the corrupt flag, the targets of hints, and the optional leaf hash.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         buffer.writeCounted(self.heads)
         buffer.writeInteger(self.digest)
@@ -303,7 +303,7 @@ extension Inspection {
         if let leaf = self.leaf { buffer.writeInteger(leaf) }
     }
 
-    /// Reads what `encode` wrote. The heads are a slice of the buffer, and are not decoded.
+    /// Reads what `encode` wrote. `heads` is a slice of the buffer, and is not decoded.
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init()
         self.heads = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)

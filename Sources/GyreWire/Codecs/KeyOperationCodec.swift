@@ -200,7 +200,7 @@ extension KeyOutcome {
 }
 
 extension MemberListing {
-    /// Two lengths and a flag.
+    /// The minimum encoded size of a member: the lengths of its name and value, and a flag.
     private static let memberBytesMin = 3
     /// Merges can grow a collection beyond the limit for writes, so only the frame limits a listing.
     private static let membersMax = WireLimits.recordFrameBytesMax / Self.memberBytesMin

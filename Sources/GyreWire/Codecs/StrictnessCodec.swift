@@ -1,7 +1,7 @@
 import GyreBase
 import GyreMessages
 
-/// On the wire, type 1 has a digest or records, as in frame kind 0x30, and type 2 has the progress of a switch.
+/// On the wire, type 1 is a `GossipMessage`, encoded as in frame kind 0x30, and type 2 is a `SwitchProgress`.
 extension StrictnessMessage {
     private enum Kind {
         // On the wire; never renumber.
@@ -63,7 +63,7 @@ extension SwitchProgress {
 }
 
 extension BucketStrictness {
-    /// Appends the flag and the state.
+    /// Appends `isSloppy` and `guarantee`.
     func encode(into buffer: inout ByteWriter) {
         buffer.writeFlag(self.isSloppy)
         buffer.writeInteger(self.guarantee.rawValue)

@@ -2,7 +2,8 @@ package import GyreBase
 package import GyreMessages
 
 extension ClientRequest {
-    /// Whether `downgraded(to:)` changes this request for some format. A sender must know the node's format before it encodes one.
+    /// Whether `downgraded(to:)` changes this request for some format. Such a request cannot be encoded until the
+    /// node's format is known.
     package var dependsOnFormat: Bool {
         guard case .write(.put(let put)) = self else { return false }
         return put.diskNeed != .addition || put.skipsClientLimits || put.ifUnchanged
@@ -10,9 +11,9 @@ extension ClientRequest {
 
     /// The request to send to a node that reads `format`.
     ///
-    /// Before `FormatVersion.safeguards`, every put counts as an addition to the disk and is subject to the limits for clients.
-    /// Before `FormatVersion.openPromises`, a restored value merges with a concurrent write. A refusal would prevent
-    /// restores after a rollback.
+    /// Before `FormatVersion.safeguards`, every put counts as an addition to the disk and is subject to the limits for
+    /// clients. Before `FormatVersion.openPromises`, a restored value merges with a concurrent write. Such puts are
+    /// downgraded instead of refused, so that restores still work after a rollback.
     package func downgraded(to format: FormatVersion) -> ClientRequest {
         guard format < .openPromises, case .write(.put(var put)) = self else { return self }
         put.ifUnchanged = false

@@ -11,7 +11,7 @@ extension ClientResponse {
         if format < .regionReplay, case .failed(.readOnly(let home, _)) = self { return .failed(.readOnly(home)) }
         if format < .largeValues, case .compared(let answer) = self { return .compared(answer.downgraded(to: format)) }
         if format < .largeValues, case .found(let record) = self {
-            // This may be only the tail, which cannot be converted.
+            // The record of a large collection may contain only the tail of its journal, which cannot be converted.
             guard Siblings.largeJournal(in: record) == nil else { return .failed(.longList) }
             return .found(record: Siblings.downgraded(record, to: format))
         }

@@ -77,7 +77,7 @@ extension PeerMessage {
         }
     }
 
-    /// The message for a peer that does not know open promises; nil if it is the same.
+    /// This message for a peer older than `FormatVersion.openPromises`; nil if it needs no change.
     private var withoutOpenPromises: PeerMessage? {
         switch self {
         case .fetched(let tag, let outcome, let promised) where promised > .zero: return .fetched(tag: tag, outcome)
@@ -97,8 +97,8 @@ extension RegionMessage {
     fileprivate func downgraded(to format: FormatVersion) -> RegionMessage? {
         switch self {
         case .copyRefused(let reason, _, _) where format < .clusterIdentity:
-            // An older node opens links before it has contacted its own region, so its disk alone must not unlink the
-            // region.
+            // Omit `by`, which would unlink the receiver's region. An older node opens links before it has contacted
+            // its own region, so its disk alone must not cause that.
             return .refused(reason: reason, by: nil)
         case .check, .askBacklog, .backlog: return format < .clusterIdentity ? nil : self
         case .changes(let tag, let records, _) where format < .regionReplay: return .records(tag: tag, records)

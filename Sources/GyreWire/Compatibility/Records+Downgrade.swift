@@ -49,7 +49,8 @@ extension ExchangeAnswer {
 }
 
 extension ExplainReport {
-    /// The digests and sizes remain those of the stored records, so replicas that differ only in their ballots are not shown as in sync.
+    /// The report without ballots in its records. The digests and sizes remain those of the stored records, so replicas
+    /// that differ only in their ballots are not shown as in sync.
     var withoutBallots: ExplainReport {
         var report = self
         report.entries = self.entries.map { entry in

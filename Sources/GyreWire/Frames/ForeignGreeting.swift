@@ -21,7 +21,7 @@ package struct ForeignGreeting {
         self.bytes += received.readableBytesView.prefix(Self.httpPrefix.count - self.bytes.count)
     }
 
-    /// Nil if the bytes can be the start of a Gyre handshake.
+    /// The kind of server that sent the bytes; nil if they can be the start of a Gyre handshake.
     package var server: Server? {
         // A frame starts with its length, and a handshake frame is so short that the first byte is zero.
         guard let first = self.bytes.first, first != 0 else { return nil }
@@ -30,7 +30,7 @@ package struct ForeignGreeting {
         return self.bytes == Self.httpPrefix ? .http : .unknown
     }
 
-    /// The likely mistake, for the log and for `gyre status`, after the handshake has failed.
+    /// Describes the likely cause of a failed handshake, for the log and for `gyre status`.
     package var diagnosis: String {
         switch self.server {
         case .redis: "the address appears to be a Redis port"

@@ -48,7 +48,8 @@ package enum Frame: Hashable, Sendable {
 }
 
 extension ClientRequest {
-    /// A restored value may be longer than any other request, and a decoder must know the limit from the frame's header.
+    /// The kind of frame for this request. A restore has its own kind, because its value may be longer than any other
+    /// request, and a decoder must know the size limit from the frame's header.
     var frameKind: FrameKind {
         if case .write(.put(let put)) = self, put.skipsClientLimits { .restoreRequest } else { .clientRequest }
     }

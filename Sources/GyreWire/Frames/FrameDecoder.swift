@@ -95,8 +95,9 @@ package struct FrameDecoder {
         return isComplete ? hash.value : nil
     }
 
-    /// Allocates the whole frame once a sixteenth of it has arrived. Doubling the buffer to the end would copy up to half
-    /// of the frame in one call, and allocating it at once would let a header alone claim the address space.
+    /// Allocates the whole frame once a sixteenth of it has arrived. Growing the buffer only by doubling would copy up
+    /// to half of the frame in one call. Allocating it immediately would let a header without a payload claim the
+    /// address space.
     private mutating func reserve(frameBytes: Int) {
         let received = self.pending.readableBytes
         guard received >= frameBytes / 16, received + self.pending.writableBytes < frameBytes else { return }

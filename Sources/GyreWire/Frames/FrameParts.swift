@@ -11,7 +11,8 @@ package struct FrameParts: Sendable {
     package mutating func nextPiece(bytesMax: Int) -> ByteBuffer? {
         guard var piece = self.parts.first else { return nil }
         guard piece.readableBytes > bytesMax else { return self.parts.removeFirst() }
-        // `readSlice` would copy a piece that begins more than 16 MiB into its buffer.
+        // Move the indices by hand, because `readSlice` would copy a piece that begins more than 16 MiB into its
+        // buffer.
         piece.moveWriterIndex(to: piece.readerIndex + bytesMax)
         self.parts[self.parts.startIndex].moveReaderIndex(forwardBy: bytesMax)
         return piece
