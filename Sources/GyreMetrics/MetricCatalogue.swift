@@ -3,7 +3,7 @@ package enum MetricCatalogue {
     /// Bounds of a histogram that is not in the catalogue, in seconds.
     static let defaultBounds: [Double] = [0.001, 0.01, 0.1, 1, 10]
 
-    /// Upper bounds of latencies, in seconds: powers of two of a microsecond, 64 µs to 16.8 s.
+    /// The upper bounds of the latency buckets, in seconds. They double from 64 µs to 16.8 s.
     package static let latencyBounds: [Double] = (6...24).map { Double(UInt64(1) << UInt64($0)) / 1e6 }
     /// Upper bounds of sizes, in bytes: powers of four, 16 B to 16 MiB.
     package static let sizeBounds: [Double] = stride(from: 4, through: 24, by: 2).map {

@@ -18,7 +18,7 @@ package final class PrometheusExporter: MetricsFactory, Sendable {
 
     private struct Key: Hashable, Comparable {
         let name: String
-        /// The labels in UTF-8. As strings, two labels that differ only in their Unicode normalization would be equal.
+        /// The labels as UTF-8 bytes, because `String` treats different Unicode normalizations of a text as equal.
         let labels: [UInt8]
 
         static func < (a: Self, b: Self) -> Bool {

@@ -122,8 +122,8 @@ package final class GyreServer: Sendable {
             throw error
         }
         do {
-            // The disk is faster than clients, so limit how far it reads ahead of the loop. Small batches are not
-            // counted.
+            // The disk is faster than clients, so limit the bytes that the store has read and the loop has not handled
+            // yet. Small batches are not counted.
             let unseen = MemoryBudget(most: memory.readAheadBytes)
             let storage = try StorageThreads(
                 directory.engine,
@@ -353,8 +353,8 @@ extension GyreServer {
         let known = recovered.members.flatMap(MembersDocument.decoded) ?? []
         let others = known.filter { $0.node != directory.identity.node && $0.state != .removed }.map(\.address)
         let seeds = Array(Set(options.allSeeds)).sorted()
-        // Seeds come first, because they are likely to be up. The others are shuffled, so that the same few do not
-        // always decide.
+        // Seeds come first, because they are likely to be up. The other nodes are shuffled, because only the first ones
+        // are asked.
         let asked = seeds + Set(others).subtracting(seeds).sorted().shuffled()
         do throws(ServerError) {
             switch try await check.run(asking: asked, at: now, on: loop) {

@@ -44,7 +44,7 @@ final class NodeShell {
     private var longBytes = 0
     private var shedding = Shedding()
     private(set) var storageBatch: [StorageRequest] = []
-    /// A storage batch of this size is submitted before the turn ends.
+    /// A storage batch is submitted before the turn ends once it has this many requests.
     private static let longBatch = 16
     private(set) var storageInFlight = 0
 
@@ -70,7 +70,7 @@ final class NodeShell {
     var peerClaims: [UInt64: (node: NodeID, address: PeerAddress)] = [:]
     /// The peer connections that were open when this node got its cluster ID, so their handshake reply lacked the ID.
     var connectionsBeforeID: Set<UInt64> = []
-    /// The latest tombstone marker of each peer that arrived while an older connection from that peer was open.
+    /// Each peer's latest marker of tombstone collection, held back until that peer's older connections have closed.
     var delayedMarkers: [(node: NodeID, message: PeerMessage)] = []
     /// The part of the memory budget that client requests use.
     let requests: Account
@@ -97,7 +97,7 @@ final class NodeShell {
 
     private(set) var tickTask: RepeatedTask?
     private(set) var sampleTask: RepeatedTask?
-    /// Forms the request IDs of Redis writes together with a counter. It is random for each incarnation.
+    /// A random number, new for each incarnation. The request ID of a Redis write is this number and a counter.
     let clientNumber: UInt64
     var respConnections: UInt64 = 0
     var stop: StopState?
@@ -210,7 +210,7 @@ final class NodeShell {
     /// Whether `readAlone` can succeed for this bucket.
     func readsOne(in bucket: ByteBuffer) -> Bool { !self.isStepping && self.node.readsOne(in: bucket) }
 
-    /// The answer to a get with R = 1 that needs neither another node nor the disk.
+    /// Answers a get with R = 1 from the record cache. Returns nil if the get needs another node or the disk.
     func readAlone(_ name: ObjectName) -> ClientResponse? {
         self.node.readAlone(name, at: self.clock.now) { self.copyCached(name, &self.cached) ? self.cached : nil }
     }
@@ -312,11 +312,11 @@ final class NodeShell {
         guard self.node.isServing else { return }
         if !self.isServing {
             self.isServing = true
-            // The first tick turns a node without a cluster to join into a normal member.
+            // If the node has no cluster to join, this first tick makes it a normal member.
             self.deliver(.tick)
             self.board.givesRiakContexts.store(self.node.allMembersRead(.riakContexts), ordering: .relaxed)
         }
-        // A lone founder will serve shortly, so wait for that. Other nodes may wait for peers indefinitely.
+        // Delay readiness only for a sole founder, which forms its cluster shortly. Others might wait indefinitely.
         guard !self.node.isFormingAlone else { return }
         self.isReady = true
         self.warnOfOpenness()
@@ -438,7 +438,7 @@ final class NodeShell {
             return false
         }
         if case .record(let record, _) = outcome, record.readableBytes > ObjectRecord.largeBytes {
-            // Nothing is sent until the turn ends, so leave further large reads to the throttled reader thread.
+            // These records stay in memory until the turn ends, so beyond the limit use the throttled reader thread.
             guard self.longBytes + record.readableBytes <= self.memory.readAheadBytes else { return false }
             self.longBytes += record.readableBytes
             self.scheduleFlush()

@@ -24,10 +24,10 @@ package enum OpenFiles {
 }
 
 extension ShellLimits {
-    /// Lowers the connection limits to fit into `files` descriptors, after reserving some for tables, logs, peers and
-    /// HTTP clients.
+    /// Lowers the connection limits to fit into `files` descriptors, after reserving some for LevelDB's table files,
+    /// logs, peers and HTTP clients.
     ///
-    /// - Returns: The number of tables that may stay open.
+    /// - Returns: The number of table files that LevelDB may keep open.
     package mutating func fit(files: Int) -> Int {
         let share = OpenFiles.share(of: files)
         let others = 64

@@ -6,15 +6,16 @@ import Logging
 import NIOCore
 import NIOPosix
 
-/// The seeds that are DNS names. A name can stand for several nodes, as a Kubernetes service does, and each of them is a seed.
+/// The seeds that are DNS names. A name can stand for several nodes, as a Kubernetes service does, and each of them is
+/// a seed.
 ///
-/// Records appear as nodes start, so the names are resolved again until the node has a ring.
+/// DNS records appear as nodes start, so the names are resolved repeatedly until the node has a ring.
 struct SeedNames {
     private(set) var names: [PeerAddress] = []
     /// The addresses that the node has as seeds already.
     var known: Set<PeerAddress> = []
     var isResolving = false
-    /// The seeds that the node last logged as awaited, and the earliest time at which it may log them.
+    /// `awaited` is the last logged list of seeds that the node waits for. No list is logged before `reportAt`.
     var awaited: [PeerAddress] = []
     var reportAt = Instant.start.advanced(by: .seconds(3))
 

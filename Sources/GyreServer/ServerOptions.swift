@@ -77,7 +77,7 @@ package struct ServerOptions: Sendable {
     package var changeLogBytes = Int(RegionOptions().logBytesMax)
     /// The failure domain.
     package var zone = ""
-    /// The share of the ring, relative to the others.
+    /// The node's share of the ring, relative to the weights of the other nodes.
     package var weight = 1
     /// The number of partitions, Q, which must be a power of two.
     package var partitionCount = 1_024

@@ -23,8 +23,8 @@ package final class DirectWrites: ChannelOutboundHandler, Outlet {
     /// that are buffered here.
     private static let bytesMost = 32 << 10
 
-    /// The channel and its descriptor, which is valid while the channel is active. When the channel closes the
-    /// descriptor, it becomes inactive before it calls any handler.
+    /// The channel and its descriptor, which is valid while the channel is active. A closed descriptor is never used,
+    /// because the channel that closes it becomes inactive before it calls any handler.
     private var socket: (channel: any Channel, descriptor: NIOBSDSocket.Handle)?
     private var buffered: ByteBuffer?
     /// Whether the channel may have queued bytes, which a direct write must not overtake.

@@ -93,8 +93,8 @@ struct AdminRoutes: Sendable {
         if let node = try query.text("node") { options.node = node }
         if let partition = try query.integer("partition", in: Self.partitions) { options.partition = partition }
         if query.bytes("dry_run") != nil { options.isDry = try query.flag("dry_run") }
-        // Accept other spellings of the dry-run option. Unknown parameters are ignored, so they would otherwise start a
-        // real repair.
+        // Accept other spellings of the dry-run option. Unknown parameters are ignored, so a misspelled dry run would
+        // otherwise start a real repair.
         for alias in ["dryrun", "dry-run", "dryRun"] where try query.flag(alias) { options.isDry = true }
         do throws(GyreError) {
             let progress = try await self.internalClient.startRepair(options)
@@ -146,7 +146,7 @@ struct AdminRoutes: Sendable {
         return Answer(json: .object(fields))
     }
 
-    /// The first owner of each partition, by name; empty while there is no ring.
+    /// The name of each partition's first owner. The result is empty while there is no ring.
     private static func primaries(_ report: StatusReport) -> [String] {
         let view = ClusterView()
         view.learn(report)

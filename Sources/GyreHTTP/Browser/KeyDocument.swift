@@ -40,7 +40,7 @@ struct KeyDocument {
     var json: JSONText {
         get throws(Refusal) {
             let versions = self.siblings.versions
-            // A read of a counter or a collection returns its siblings merged into one value.
+            // Clients see the siblings of a counter or a collection merged into one value, so compute that too.
             let latest = versions.count > 1 ? versions.max { ($0.time, $0.dot) < ($1.time, $1.dot) } : nil
             let merges = latest.map { $0.isCounter || $0.collectionKind != nil } ?? false
             let merged = merges ? self.siblings.showingLatest().versions.first : nil

@@ -33,10 +33,10 @@ final class FeedEncoder: Sendable {
         weak var change: EncodedChange?
     }
 
-    /// A larger record is encoded on `queue`, and only once for all readers that have it at the same time.
+    /// A record above this size is encoded on `queue`, and concurrent readers share the result.
     private static let inlineBytesMax = 4 << 10
-    /// Limits concurrent reads: one is allowed for each `bytesPerRead` of `--memory`. This is half the size of the
-    /// largest value.
+    /// One concurrent read is allowed for every `bytesPerRead` bytes of `--memory`. The number is half the maximum size
+    /// of a value.
     private static let bytesPerRead = 16 << 20
     /// How long a read waits for room before it fails as overloaded.
     private static let waitMax = Duration.seconds(30)
@@ -96,7 +96,7 @@ final class FeedEncoder: Sendable {
             if let known = shared[identity]?.change { return known }
             guard self.hasRoom(for: bytes, isAhead: isAhead) else { return nil }
             let encoded = EncodedChange(change, on: self.queue, countingIn: budgets)
-            // Dropped events are removed only when the table is full, which takes amortized constant time per event.
+            // Remove the entries of freed changes only when the table is full, so the amortized cost is constant.
             if shared.count == shared.capacity { shared = shared.filter { $0.value.change != nil } }
             shared[identity] = Shared(change: encoded)
             return encoded

@@ -89,7 +89,7 @@ struct CollectionDocument {
 
     /// Adds the edit that `make` builds for the member with that name.
     private mutating func note(_ name: String, _ make: (ByteBuffer) -> MemberEdit) throws(Refusal) {
-        // Each name includes its full path, so the edits can be larger than the document.
+        // Each name repeats its full path, so even a small document can produce edits above the size limit.
         self.bytes += name.utf8.count + MemberEdit.overheadBytes
         guard self.bytes <= Collection.bytesMax else { throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax))) }
         self.change.edits.append(make(ByteBuffer(string: name)))

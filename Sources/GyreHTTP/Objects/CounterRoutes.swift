@@ -23,9 +23,9 @@ extension ObjectRoutes {
         let outcome = try await self.apply(.increment(by: try Self.change(in: body)), to: request, takesLock: false)
         guard case .incremented(let sum) = outcome else { throw Self.unexpectedResponse }
         guard request.returnsBody else { return Answer(.noContent) }
-        // The increment is already stored, so a failure must not be reported: the client would add it again. For a
-        // strict key, return `sum`, which was computed under the lock. Another read could include later increments of
-        // other clients.
+        // The increment is already stored, so a failed read must not be reported: the client would increment again. For
+        // a strict key, return `sum`, which was computed under the lock, because a new read could include later
+        // increments of other clients.
         guard let bucket = try? await self.bucket(of: request), !bucket.isConfiguredStrict else {
             return Self.document(sum)
         }

@@ -4,10 +4,10 @@ import NIOCore
 
 /// The type of a field in a Riak map, which the suffix of its name determines.
 ///
-/// A map is stored as a single hash, so that it merges member by member. Top-level registers and counters are hash
-/// fields, named without the suffix. Everything else is named by its path, with a zero byte before each component:
-/// `\0home_map\0town_register`, `\0tags_set\0red`. A flag is a set that contains `on` while enabled, so enabling wins
-/// over a concurrent disabling.
+/// A map is stored as a single Redis hash, so that it merges member by member. Top-level registers and counters are
+/// hash fields, named without the suffix. Everything else is named by its path, with a zero byte before each component:
+/// `\0home_map\0town_register`, `\0tags_set\0red`. A flag is stored as a set that contains `on` while enabled. In a set
+/// an addition wins over a concurrent removal, so enabling wins over a concurrent disabling.
 enum MapField: String, CaseIterable {
     case register = "_register"
     case counter = "_counter"

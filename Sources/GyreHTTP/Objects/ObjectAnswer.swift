@@ -75,8 +75,8 @@ struct ObjectAnswer {
         return others.allSatisfy { MediaChoice.prefers(SiblingsDocument.mediaType, to: $0, accept) }
     }
 
-    /// Whether the JSON document would expose a collection's internal encoding, which a client might merge and write
-    /// back.
+    /// Whether the client asked for the JSON document of a collection. That would expose the collection's internal
+    /// encoding, which the client might merge and write back.
     var hasWrongType: Bool { self.wantsDocument && self.versions.contains { $0.collectionKind != nil } }
 
     /// The entity tag of the response, without quotes. Nil if there are no versions.

@@ -10,7 +10,7 @@ struct ObjectRequest {
     let name: ObjectName
     var reads: QuorumSize
     var primaryReads: QuorumSize
-    /// The quorum with which a key that seems absent is read again, if any.
+    /// The quorum for a second read if the first finds no key (`notfound_ok=false`). Nil for no second read.
     let absentReads: QuorumSize?
     var writes: QuorumSize
     var primaryWrites: QuorumSize

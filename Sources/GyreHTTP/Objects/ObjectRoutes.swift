@@ -63,12 +63,12 @@ struct ObjectRoutes: Sendable {
         return answer
     }
 
-    /// Writes the value. Returns the context of the write, and what to show if the request has `returnbody=true`.
+    /// Writes the value. Returns the write's context, and the siblings for the response if `returnbody=true`.
     private func put(
         _ request: ObjectRequest, _ value: ByteBuffer, ttl: TimeSpan?
     ) async throws(Refusal) -> (context: VersionVector, shown: Siblings?) {
         let bucket = request.seen == nil || request.returnsBody ? try await self.bucket(of: request) : nil
-        // Without a context, a put adds a sibling, unless reads of the bucket would never show the other values.
+        // Without a context, a put adds a sibling. Under `lww` it overwrites, because reads show only one value.
         let seen: Seen = request.seen.map(Seen.given) ?? (bucket?.conflicts == .lww ? .overwrite : .blind)
         let id = self.local.makeRequestID()
         var put = PutRequest(
@@ -78,7 +78,7 @@ struct ObjectRoutes: Sendable {
         let conditions = request.conditions
         let isStrict = bucket?.isStrict(writes: request.writes, primaryWrites: request.primaryWrites) ?? false
         let showsOwnWrite = request.returnsBody && isStrict
-        // The node can check `If-None-Match: *` by itself, but only with the bucket's R and PR.
+        // Let the node check `If-None-Match: *`, unless the request overrides the bucket's R or PR or needs a lock.
         put.ifAbsent =
             conditions.areOnlyAbsence && !showsOwnWrite && request.reads == .standard
             && request.primaryReads == .standard
@@ -161,7 +161,7 @@ struct ObjectRoutes: Sendable {
         return siblings
     }
 
-    /// Reads the key, from more replicas if it seems absent and the request has `notfound_ok=false`.
+    /// Reads the key. With `notfound_ok=false`, a key that is not found is read again from a majority of its owners.
     func get(_ request: ObjectRequest) async throws(Refusal) -> ClientResponse {
         let response = try await self.look(request, request.reads)
         guard case .notFound = response, let reads = request.absentReads else { return response }

@@ -1,7 +1,7 @@
 import GyreClient
 import GyreMessages
 
-/// Riak's query parameters that make a request safer than its R, W, PR and PW do. They never lower a quorum.
+/// Riak's query parameters that add requirements to a request's R, W, PR and PW. They never lower a quorum.
 struct SafetyParameters {
     /// Whether the write must be synced to disk before it is acknowledged.
     let requiresSync: Bool
@@ -10,7 +10,7 @@ struct SafetyParameters {
     private let allowsFallbacks: Bool
 
     init(_ query: Query) throws(Refusal) {
-        // The replicas that count toward a quorum are always distinct nodes, so `node_confirms` is a plain minimum.
+        // Every replica is on a different node, so `node_confirms`, like `rw`, is just a minimum for R and W.
         let both = [try query.size("rw"), try query.size("node_confirms")]
         self.leastReads = both.filter { $0 != .standard }
         self.leastWrites = (both + [try query.size("dw")]).filter { $0 != .standard }

@@ -122,8 +122,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private enum Standing {
         /// Within the limit of connections.
         case admitted
-        /// Over the limit. The node is still healthy, so the connection's first request is served if it is a health
-        /// probe.
+        /// Over the limit. The connection's first request is still served if it is a health probe, because a full
+        /// listener does not make the node unhealthy.
         case excess
         /// Over the limit, and receiving a health probe.
         case probing

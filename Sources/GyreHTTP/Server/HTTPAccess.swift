@@ -201,7 +201,7 @@ struct HTTPUse: Equatable {
                 self.init(bucket, isRead)
             }
         case .explain(let name): self.init(.bucket(.read, name.bucket), "explain", key: name.key)
-        // These two routes omit anything that the user has no grant for.
+        // A login suffices for these two routes, because their responses omit what the user may not see.
         case .me: self.init(.login, "status")
         case .bucketPage: self.init(.login, "bucket list")
         case .keyPage(let bucket): self.init(.bucket(.list, bucket.bytes), "list")

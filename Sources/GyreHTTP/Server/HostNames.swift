@@ -17,8 +17,8 @@ package final class HostNames: Sendable {
 
     private let allowed: Set<String>
     private let refusesOthers: Bool
-    /// The path of the marker file which records that these rules have always applied to the data directory. Nil if no
-    /// marker needs to be written.
+    /// The path of a marker file that shows that the data directory was created by a version that checks host names.
+    /// Nil if no marker needs to be written.
     private let note: String?
     private let logged = Mutex<Set<String>>([])
 
@@ -40,8 +40,9 @@ package final class HostNames: Sendable {
         self.note = isNew ? note : nil
     }
 
-    /// Writes the marker file. Call this before the node starts, because a failed start leaves a data directory behind.
-    /// Call it again once the directory exists, in case its parent was missing.
+    /// Writes the marker file. Call this before the node starts: a failed start leaves a data directory behind, which
+    /// without the marker would seem to predate these rules. Call it again once the directory exists, in case its
+    /// parent was missing.
     package func noteDirectory() {
         guard let note = self.note else { return }
         mkdir(String(note.dropLast(Self.fileName.utf8.count)), 0o700)

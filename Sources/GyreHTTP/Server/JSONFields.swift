@@ -8,7 +8,7 @@ enum JSONInput: Decodable, Equatable {
     case integer(Int)
     case number(Double)
     case text(String)
-    /// An array or an object. No request has one as a field value, so its contents are not decoded.
+    /// An array or an object. Its contents are not decoded, because no valid request has such a field value.
     case nested
 
     init(from decoder: any Decoder) throws {
@@ -31,9 +31,9 @@ enum JSONInput: Decodable, Equatable {
 
 /// The top level of an untrusted JSON object.
 ///
-/// Each type that is tried and does not match makes the decoder throw an error, whose cost grows with the nesting
-/// depth. Nested values are therefore not decoded, and an object with too many fields is rejected before its values are
-/// decoded.
+/// `JSONInput` decodes a value by trying one type after another. Each mismatch throws an error, whose cost grows with
+/// the nesting depth. Nested values are therefore not decoded, and an object with too many fields is rejected before
+/// its values are decoded.
 struct JSONFields: Decodable {
     /// The maximum number of fields.
     static let countMax = 64

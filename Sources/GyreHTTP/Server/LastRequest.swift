@@ -1,8 +1,8 @@
 import NIOCore
 import NIOHTTP1
 
-/// Marks the last request of a connection with `Connection: close`, however the client indicated it, and replies to
-/// HTTP/1.0 clients in HTTP/1.0. For them, a response without a length is not chunked, and ends when the connection
+/// Adds `Connection: close` to a request that the client has marked in any way as its last, and replies to HTTP/1.0
+/// clients in HTTP/1.0. For those clients, a response without a length is not chunked, and ends when the connection
 /// closes.
 ///
 /// This handler sits between the parser and the handler that drops the HTTP version from requests. An HTTP/1.0 request

@@ -127,8 +127,8 @@ final class AuditFile {
 
     // MARK: - The chain
 
-    /// Finds the line that the next line must link to. `last` is already correct, unless the process has just started
-    /// or failed to undo a write.
+    /// Sets `last` to the last complete line on disk, which the next line must link to. This changes `last` only if the
+    /// process has just started or has failed to undo a write.
     private func continueChain(_ descriptor: Int32) throws(FileError) {
         let found = try Self.lastLine(descriptor, bytes: self.bytes, self.path)
         if let link = found.link {

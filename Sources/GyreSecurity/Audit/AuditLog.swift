@@ -30,7 +30,7 @@ package struct AuditOptions: Sendable {
 package struct AuditFigures: Hashable, Sendable {
     /// The number of lines written.
     package var written: UInt64 = 0
-    /// The number of events dropped because the queue was full. The log records this count in a line.
+    /// The number of events dropped because the queue was full. Drops are also reported in the log itself.
     package var dropped: UInt64 = 0
     /// Commands that were refused because their line could not be written.
     package var refused: UInt64 = 0
@@ -152,7 +152,8 @@ package final class AuditLog: Sendable {
             }
             state.entries.append(entry)
             state.bytes += entry.bytes
-            // A failing log retries only once a second, but a command needs an immediate result.
+            // While writes fail, the scheduled retry may be a second away. An administrative command cannot wait for
+            // it.
             guard !state.isScheduled || isCommand else { return .waits }
             state.isScheduled = true
             return .mustDrain

@@ -11,7 +11,8 @@ struct CertificateBytes {
     let key: [UInt8]
     let authorities: [UInt8]
 
-    /// A hash of the three files' contents. Each file is hashed separately, so the boundaries between them count too.
+    /// A hash of the three files' contents. Each is hashed separately, so moving bytes between files changes the
+    /// result.
     var digest: [UInt8] {
         var hash = SHA256()
         for bytes in [self.certificate, self.key, self.authorities] {

@@ -175,8 +175,8 @@ package struct CertificateDirectory: Sendable {
         }
     }
 
-    /// Returns the certificate and keys that will be replaced. Throws if the files belong to another name, as the CA's
-    /// files would for a node called `ca`.
+    /// Returns the certificate and keys that will be replaced. Throws if the files belong to another identity. For
+    /// example, a node called `ca` must not overwrite the CA's files.
     private func previous(
         _ file: String, _ wanted: CertifiedName
     ) throws(CertificateMakingError) -> (certificate: Certificate?, keys: [PEMBlock]) {

@@ -3,7 +3,7 @@ import X509
 
 /// The next renewal that is due, either of a certificate or of one of its CAs.
 package struct CertificateRenewal: Hashable, Sendable {
-    /// The earliest that a renewal becomes due before expiry: 14 days, in milliseconds.
+    /// A renewal becomes due at most this long before expiry: 14 days, in milliseconds.
     private static let noticeMost: UInt64 = 14 * 86_400_000
 
     /// The time from which the renewal needs an operator's attention.
@@ -17,8 +17,8 @@ package struct CertificateRenewal: Hashable, Sendable {
         self.authorityEnd = first == leaf ? nil : first.expires
     }
 
-    /// Renewal is due when a quarter of the lifetime remains, but at most 14 days before expiry. Automatic renewal,
-    /// which starts when a third remains, has failed by then.
+    /// Renewal is due when a quarter of the lifetime remains, but at most 14 days before expiry. Automatic renewal
+    /// starts when a third remains, so a certificate that becomes due shows that it has failed.
     private static func due(_ certificate: Certificate) -> WallTime {
         let end = certificate.expires.milliseconds
         let lifetime = end - min(end, certificate.begins.milliseconds)

@@ -1,8 +1,8 @@
 /// The format of generated secrets: `gyre_` followed by 32 random bytes in hexadecimal.
 ///
 /// The format needs no escaping in a shell, a URL, an HTTP header or a Redis client. A double click selects the whole
-/// secret, and secret scanners can recognize it. Users do not choose passwords of this form, so the format alone shows
-/// that a fast hash is sufficient.
+/// secret, and secret scanners can recognize it. Users do not choose passwords of this form, so such a secret is known
+/// to be random and unguessable, and a fast hash is sufficient to store it.
 package enum SecretText {
     private static let start = "gyre_"
     private static let randomBytes = 32

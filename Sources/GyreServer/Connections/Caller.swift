@@ -17,7 +17,7 @@ enum Caller {
     func reply(_ response: ClientResponse, to request: UInt64) {
         switch self {
         case .native(let connection): connection.reply(response, to: request)
-        // Redis commands send their requests through `calls`.
+        // Nothing to deliver: Redis commands send requests through a `CallbackCaller`, which gets the responses.
         case .resp: break
         case .local(let local): local.reply(response, to: request)
         case .calls(let calls): calls.reply(response, to: request)

@@ -20,11 +20,11 @@ struct ConnectionOutput {
     private var countedBytes = 0
     private var isAnnounced = false
     private var hasPassed = false
-    /// The channel's unsent bytes at the last memory check (`countMemory`), and the number of writes that will trigger
-    /// another check when they complete.
+    /// `pendingBytes` is the channel's unsent bytes at the last call of `countMemory`. `looksToCome` is the number of
+    /// pending writes that will call `countMemory` again when they complete.
     fileprivate var pendingBytes = 0
     fileprivate var looksToCome = 0
-    /// Long frames, and the output that preceded each. `bytes` is sent after all of them.
+    /// The long frames that wait to be written, in order with the output that preceded them. `bytes` is sent last.
     private var queue: [QueuedFrame] = []
     private var isWritingQueue = false
     /// The bytes of `queue` that have not been passed to the channel yet.
@@ -32,12 +32,12 @@ struct ConnectionOutput {
 
     private struct QueuedFrame {
         let frame: EventLoopFuture<FrameParts>
-        /// An estimate, because the frame may not be encoded yet.
+        /// The bytes of this frame that are still queued. It is an estimate, because the frame may not be encoded yet.
         var unsentBytes: Int
     }
 
-    /// The bytes that the socket has not accepted yet. Bytes in the channel count only while a later check is certain
-    /// to notice that they were sent.
+    /// The bytes that the socket has not accepted yet. `pendingBytes` is included only if `countMemory` is certain to
+    /// run again, because the value could otherwise stay out of date.
     var unsentBytes: Int {
         self.bytes.readableBytes + self.queuedBytes + (self.looksToCome > 0 || self.hasPassed ? self.pendingBytes : 0)
     }
@@ -46,7 +46,7 @@ struct ConnectionOutput {
     /// contents are copied whenever it grows.
     private static let pieceBytes = 4 << 20
 
-    /// The output that one connection may buffer without a memory check.
+    /// The bytes of output that one connection may buffer before `countMemory` charges them to the memory budget.
     static let lookBytes = 64 << 10
 
     /// The effect of appending one response.
@@ -121,7 +121,7 @@ struct ConnectionOutput {
         self.isWritingQueue = false
     }
 
-    /// Whether enough output was passed to the channel since the last memory check that another check is due.
+    /// Returns true, and restarts the count, each time another `lookBytes` of output have been passed to the channel.
     mutating func isLookDue() -> Bool {
         guard self.handedBytes &- self.countedBytes >= Self.lookBytes else { return false }
         self.countedBytes = self.handedBytes
@@ -149,13 +149,13 @@ struct ConnectionOutput {
         return self.take()
     }
 
-    /// Sends short output through the outlet at the end of the turn, which is the common case. Returns the number of
-    /// bytes sent. Any remainder is left for `takeRest`.
+    /// Sends output of less than `lookBytes` directly through `outlet` at the end of the turn, which is the common
+    /// case. Returns the number of bytes sent. Any remainder is left for `takeRest`.
     mutating func sendShort(keeping bytesMax: Int) -> Int {
         let count = self.bytes.readableBytes
         guard count > 0, count < Self.lookBytes, !self.hasPassed else { return 0 }
         if self.handedBytes &+ count &- self.countedBytes >= Self.lookBytes {
-            // A drained outlet buffers nothing, so the memory check that is due can be skipped.
+            // `countMemory` is due. It can be skipped only if the outlet has no unsent bytes to charge.
             guard self.outlet?.isDrained == true else { return 0 }
             self.countedBytes = self.handedBytes
         }
@@ -211,7 +211,7 @@ protocol AnsweringConnection: ChannelHandler {
     func readOn()
     /// Decides whether the socket is read. Called when a pause begins or ends, and whenever one could have ended.
     func regulateInput()
-    /// A number that grows while the client is still sending a pipeline, and so cannot be expected to read.
+    /// A counter that grows while the client sends a pipeline. A client that is still sending has not stalled.
     var inputProgress: Int { get }
 }
 
@@ -270,7 +270,7 @@ extension AnsweringConnection {
         context.write(NIOAny(piece), promise: nil)
     }
 
-    /// Writes the output of this turn, and resumes reading if that has made room.
+    /// Writes the output of this turn, and resumes reading requests if the connection is below its limits again.
     func flush() {
         guard let context = self.context else { return }
         if self.output.hasQueue { return self.writeQueue(context) }
@@ -335,7 +335,7 @@ extension AnsweringConnection {
         self.isReadingPaused && self.output.looksToCome > 0 || !self.isWritable || self.output.hasQueue
     }
 
-    /// Resumes reading requests if there is room again.
+    /// Resumes reading requests if the connection is below its limits again.
     func resumeReading() {
         guard self.isReadingPaused, !self.isClosing else { return }
         guard self.hasRoom else { return self.regulateInput() }

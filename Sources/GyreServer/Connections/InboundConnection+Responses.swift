@@ -39,7 +39,8 @@ extension InboundConnection {
 }
 
 extension ClientResponse {
-    /// The response for a client of `format`. `asDigests` is set if the client asked for the digests of these records.
+    /// Converts the response for a client that uses `format`. Set `asDigests` if the response contains records but the
+    /// client asked only for their digests.
     func converted(to format: FormatVersion, asDigests: Bool) -> ClientResponse {
         if asDigests, case .compared = self { return self.asDigestListing(for: format) }
         return self.downgraded(to: format)

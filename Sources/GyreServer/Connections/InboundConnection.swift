@@ -35,10 +35,10 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let bytes: Int
         let started: Instant
         let operation: OperationKind
-        /// For a listing, its bucket.
+        /// The bucket whose keys the request lists, or nil for any other request.
         var listed: ByteBuffer?
         var isFeed = false
-        /// Whether the node lists records for an older client that asked for their digests.
+        /// Whether an older client asked for digests. The node returns whole records, which must then be converted.
         let wantsDigests: Bool
         /// Whether the request is a key operation that returns members of a collection.
         var returnsMembers = false

@@ -81,8 +81,8 @@ package final class LocalClient: Sendable {
         self.loop.execute { caller.value.release(id) }
     }
 
-    /// Registers the connections that this local client serves, so that operators can list them. `clients` is called on
-    /// the node's loop.
+    /// Registers a function that lists the network connections behind this local client, such as those of the HTTP
+    /// listener, so that operators can see them. `clients` is called on the node's loop.
     package func show(clients: @escaping @Sendable () -> [ClientConnection]) {
         let caller = self.caller
         self.loop.execute { caller.value.clients = clients }

@@ -4,8 +4,8 @@ import NIOCore
 /// Writes long frames in pieces, between which the loop polls its other connections. Confined to the loop.
 ///
 /// A single write would encrypt the whole frame at once, and would block the loop for as long as the receiver keeps up.
-/// The loop polls only when no task is due, so all frames share one timer. With one timer per frame, a task would
-/// always be due.
+/// All frames share one timer, because the loop polls its sockets only when no task is due. With one timer per frame,
+/// some timer would always be due, and the loop would never poll.
 final class PieceWriter {
     private struct Job {
         var rest: FrameParts

@@ -14,8 +14,8 @@ final class StallWatch {
     private var last: Int?
     private var looksInVain = 0
 
-    /// Polls `progress` until it returns nil, which means that the wait is over. Calls `onStall` if it returns the same
-    /// value for about `span`.
+    /// Polls `progress` until it returns nil, which means that the wait is over. Calls `onStall` if the value of
+    /// `progress` does not change for about `span`.
     func begin(
         on loop: any EventLoop, span: TimeSpan, progress: @escaping () -> Int?, onStall: @escaping () -> Void
     ) {

@@ -9,8 +9,8 @@ import NIOCore
 /// It queries the known nodes as an ordinary client. If none responds, the node starts anyway, so that a cluster can
 /// recover from a complete outage.
 struct IdentityCheck {
-    /// The maximum number of nodes that are queried, all concurrently. It is high because many may be down, and one
-    /// response is enough.
+    /// The maximum number of nodes that are queried, all concurrently. It is high so that at least one node responds
+    /// even if many are down.
     private static let askedMax = 64
     /// How many times a node with a stale disk asks, at intervals of 500 ms, whether others still consider its identity
     /// alive.
@@ -26,7 +26,8 @@ struct IdentityCheck {
     let clusterID: ClusterID?
     /// The address that the node will advertise.
     let address: PeerAddress
-    /// The end of the sequence numbers that are reserved on the disk. It shows how recent the disk is.
+    /// The upper bound of the dot sequence numbers that this disk has reserved. An old copy of the disk has a lower
+    /// one.
     let leased: UInt64
     /// The data directory.
     let directory: String
@@ -100,8 +101,8 @@ struct IdentityCheck {
         )
     }
 
-    /// Throws if this is a copy of a running node, before it can replace that node. It retries, because other nodes
-    /// need time to detect that the original is dead.
+    /// Throws if another running process has this node's identity. It asks repeatedly, because other nodes report a
+    /// stopped process as alive until they detect its failure.
     private func checkIsAlone(asking addresses: [PeerAddress], on loop: any EventLoop) async throws(ServerError) {
         for (address, report) in await self.ask([self.address], on: loop) where report.me == self.node {
             throw self.twin(at: address)

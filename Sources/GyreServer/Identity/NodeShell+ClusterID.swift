@@ -42,7 +42,7 @@ extension NodeShell {
         guard let mismatch = self.node.mismatch(with: welcome) else { return true }
         self.foreignNodes.insert(welcome.node)
         let isRepeated = self.dialFaults[address]?.reason == mismatch.description
-        // If a foreign node answers at a member's address, that member counts as absent.
+        // If a node of another cluster answers at a member's address, the member is reported as absent.
         let isReplaced =
             self.member(welcome.node) == nil && self.members.contains { $0.address == address && $0.state != .removed }
         // Every new node briefly has no cluster ID, so a seed without one is treated as not yet started.

@@ -20,9 +20,9 @@ extension NodeShell {
         self.dial(address)
     }
 
-    /// Handles the refusal from a twin. The process that started later exits, because each dot must be issued only
-    /// once. Returns true if the twin is this very process, which did not recognize its own dial because of a proxy or
-    /// NAT.
+    /// Handles a handshake refusal from a twin. The process that started later exits, because two processes with one
+    /// identity would issue the same dots. Returns true if there is no twin: this process has dialed itself through a
+    /// proxy or NAT.
     func onTwin(_ twin: TwinRefusal) -> Bool {
         if twin.process == self.processNumber {
             self.twinAt = nil

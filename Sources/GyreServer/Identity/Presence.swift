@@ -6,7 +6,8 @@ import NIOCore
 /// restart, this shows how long the cluster has run without the node.
 ///
 /// An outage of the whole cluster does not count as an absence, so each node also reports since when it has been
-/// running. The times come from wall clocks, whose differences need only be small compared with the limit on absence.
+/// running. The times come from wall clocks. Clock skew is harmless if it is much less than the longest allowed
+/// absence.
 struct Presence: Equatable, Sendable {
     /// The latest recorded time.
     private(set) var last: WallTime
@@ -28,8 +29,8 @@ struct Presence: Equatable, Sendable {
         self.note(now)
     }
 
-    /// How long the cluster has run without this node, given that another member has been present since the time
-    /// `member`.
+    /// How long the cluster has run without this node. `member` is the time since which another member has been
+    /// running.
     func absence(from member: WallTime, at now: WallTime) -> TimeSpan {
         let from = max(self.last, member)
         guard now > from else { return .zero }

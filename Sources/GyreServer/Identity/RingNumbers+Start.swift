@@ -73,7 +73,7 @@ extension RingNumbers {
         let wanted = RingNumbers(options, directory)
         guard directory.hasPlacement, let noted = directory.identity.numbers, noted != wanted else { return }
         let mayGrow = options.areReplicasGiven && wanted.replicas > noted.replicas && directory.isAlone
-        // After a crash, the recorded N may be older than the ring's.
+        // The stored ring's N takes precedence, because a crash may have left an outdated N in `identity.json`.
         if wanted.partitions == noted.partitions, mayGrow || directory.ring?.replicas != nil { return }
         throw .refused(
             "the data directory \(options.dataDirectory) holds data for \(noted.flags), "
@@ -112,8 +112,8 @@ extension DataDirectory {
 }
 
 extension NodeShell {
-    /// Updates the N in `identity.json`, which a start after the loss of the store needs. If N has changed, this blocks
-    /// to write one small file.
+    /// Updates the N in `identity.json`, so that the node still knows N if its store is lost. If N has changed, this
+    /// blocks to write one small file.
     func noteReplicas() {
         guard self.node.ringState.replicas != nil, let notes = self.notes else { return }
         let quorum = self.node.quorum

@@ -7,7 +7,7 @@ import GyreMessages
 import Logging
 import NIOCore
 
-/// Keeps the node's records and leases of backups in `backups.json` (docs/internals/backups.md#monitoring).
+/// Stores the history and the leases of backups in `backups.json` (docs/internals/backups.md#monitoring).
 ///
 /// Confined to the shell's loop.
 final class BackupMonitor {
@@ -28,7 +28,7 @@ final class BackupMonitor {
     /// Writes the file off the loop, so that clients do not wait for its fsync.
     private let queue = DispatchQueue(label: "gyre.backup-monitor")
 
-    /// Reads the file. A damaged file does not stop the node, because the other nodes supply their records.
+    /// Reads the file. A damaged file does not stop the node, because the other nodes send it their ledgers.
     init(in directory: DataDirectory, _ log: Logger) {
         self.file = NoteFile("backups.json", in: directory)
         do {
@@ -65,7 +65,7 @@ final class BackupMonitor {
         }
     }
 
-    /// Merges another node's backup records. If writing the file fails, the next exchange of records tries again.
+    /// Merges another node's ledger into this one. If writing the file fails, the next merge tries again.
     func merge(_ other: BackupLedger, _ shell: NodeShell) {
         self.ledger.merge(other, at: shell.clusterTime.milliseconds)
         self.save(shell) { _ in }

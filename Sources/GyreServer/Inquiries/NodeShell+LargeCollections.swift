@@ -5,15 +5,17 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// Refuses changes after which a large collection would be read-only (docs/internals/collections.md#large-collections).
+/// Refuses configuration changes that would make a large collection read-only
+/// (docs/internals/collections.md#large-collections).
 ///
-/// A member that does not answer in time is ignored. Other owners have its keys, and an operator may need to lower a
-/// quorum precisely because nodes are down.
+/// The search for large collections ignores a member that does not answer in time. Other owners have its keys, and an
+/// operator may need to lower a quorum precisely because nodes are down.
 extension NodeShell {
     /// How long a member may take to list its large collections.
     private static let searchTimeoutMax = TimeSpan.seconds(2)
 
-    /// Passes a change of settings to the node, unless it would make a bucket less strict that has a large collection.
+    /// Passes a change of settings to the node, unless it would reduce the strictness of a bucket with a large
+    /// collection.
     func changeStrictness(_ request: AdminRequest, timeout: TimeSpan, then: @escaping (ClientResponse) -> Void) {
         let buckets = self.withNode { $0.bucketsWeakened(by: request) }
         guard !buckets.isEmpty else { return self.calls.ask(.admin(request), timeout: timeout, then: then) }

@@ -14,7 +14,7 @@ struct ShellUsage {
     var gauges = BucketGauges()
     /// Nil if the node has no on-disk store.
     var sizes: CollectionSizes?
-    /// The collections near their limit that this node watches.
+    /// The keys of the collections on this node that are near their size limit.
     var nearLimit: Set<ObjectName> = []
 }
 
@@ -30,7 +30,7 @@ extension NodeShell {
             let began = self.now.instant
             self.usage.gauges.set(self.withNode { $0.sumUsage() })
             self.readClock()
-            // Summing takes milliseconds with thousands of buckets, so the interval grows with its duration.
+            // Summing can take milliseconds, so wait 500 times as long as it took, but at most 15 seconds.
             self.usage.gauges.dueAt = began.advanced(by: min(.seconds(15), self.now.instant.since(began) * 500))
         }
         let least = Collection.bytesMax / 100 * LargestKeysQuestion.nearLimitPercent

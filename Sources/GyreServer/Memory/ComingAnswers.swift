@@ -1,5 +1,5 @@
-/// Estimates the total size of the responses to the reads in flight on all connections. Without this estimate, many
-/// connections would each count on the same free memory.
+/// Estimates the total size of the responses to the reads in flight on all connections. Without this estimate, each
+/// connection would start reads as if all free memory were available to it alone.
 struct ComingAnswers {
     /// The maximum number of values that one connection or command requests at a time (`AnswerPace`).
     private static let readsMost = 128

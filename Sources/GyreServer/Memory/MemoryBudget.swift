@@ -3,7 +3,7 @@ import Synchronization
 
 /// Accounts for the memory that the node uses for clients: requests, their intermediate results, and unread responses.
 ///
-/// Each user must release what it has reserved. Sendable: the counter is atomic.
+/// Callers must release what they reserve. Sendable: the counter is atomic.
 package final class MemoryBudget: Memory, Sendable {
     /// A response up to this size is always sent, so that small requests succeed and a full node can be inspected.
     package static let shortAnswerBytes = Reservation.freeBytes
@@ -19,7 +19,7 @@ package final class MemoryBudget: Memory, Sendable {
     package var used: Int { self.taken.load(ordering: .relaxed) }
     /// The bytes that may still be reserved.
     package var left: Int { max(0, self.most - self.used) }
-    /// The maximum bytes of records that may be read before the earlier ones have been passed to their sockets.
+    /// The maximum bytes of records that may have been read from the store but not yet passed to their sockets.
     var readAheadBytes: Int { min(8 << 20, self.most / 32) }
 
     /// Reserves `bytes`. Returns false and reserves nothing if that would exceed the budget.

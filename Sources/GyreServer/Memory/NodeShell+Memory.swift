@@ -15,8 +15,8 @@ extension NodeShell {
         return self.memory.hasRoom(for: record.readableBytes) ? response : .failed(.overloaded)
     }
 
-    /// Releases freed memory at once under memory pressure. The allocator otherwise keeps it for ten seconds, which
-    /// with many large requests can add more than `--memory` to the process.
+    /// Returns freed memory to the operating system if more than a quarter of the budget is in use. The allocator
+    /// otherwise keeps it for ten seconds, and with many large requests that unused memory can exceed `--memory`.
     func returnMemoryIfScarce() {
         if self.memory.used > self.memory.most / 4 { Allocator.returnUnusedMemory() }
     }

@@ -5,11 +5,12 @@ package enum SystemMemory {
     /// The default of `--memory` for this process.
     package static let share = Self.defaultMemoryBytes(limit: Self.most)
 
-    /// The default of `--memory` for a process that may use `limit` bytes. It is a quarter, which leaves room for the
-    /// caches, LevelDB and the operating system. Requests get half of it, and that half must fit the largest value.
+    /// The default of `--memory` for a process that may use `limit` bytes: a quarter of `limit`, which leaves room for
+    /// the caches, LevelDB and the operating system. Requests may use half of `--memory`, and the largest value must
+    /// fit into that half.
     static func defaultMemoryBytes(limit: Int) -> Int { max(16 << 20, limit / 4) }
 
-    /// The default of `--cache`: half of `--memory`. A small `--memory` does not push it below 128 MiB, or below an eighth of a small limit.
+    /// The default of `--cache`: half of `--memory`, but at least 128 MiB or an eighth of `limit`, whichever is less.
     static func defaultCacheBytes(memoryBytes: Int, limit: Int) -> Int {
         max(memoryBytes / 2, min(128 << 20, limit / 8))
     }

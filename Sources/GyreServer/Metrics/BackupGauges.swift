@@ -1,7 +1,7 @@
 import CoreMetrics
 import GyreInquiries
 
-/// The state of the backups to each destination as metrics. Confined to its shell.
+/// Gauges that report the state of the backups for each backup destination. Confined to its shell.
 struct BackupGauges {
     private static let names = [
         "gyre_backup_last_success_timestamp_seconds", "gyre_backup_last_failure_timestamp_seconds",

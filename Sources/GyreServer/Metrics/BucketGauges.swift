@@ -18,7 +18,7 @@ struct BucketGauges {
 
     mutating func set(_ found: NodeUsage) {
         self.uncounted.record(found.uncounted)
-        // The series for the other buckets always exists, so that a sum over all series is never absent.
+        // Always export the series with the empty name, so that a query that sums all buckets always has a result.
         var sums: [[UInt8]: Usage] = [[]: Usage()]
         for (name, usage) in found.largest(Self.countMax) {
             sums[Array(BucketScope.text(of: name).utf8), default: Usage()].add(usage)

@@ -29,7 +29,7 @@ struct HistogramFeed {
         }
     }
 
-    /// The maximum observations per second for a backend that accepts them only one by one. The rest are dropped.
+    /// The maximum observations recorded per second if the backend is not a `BulkRecorder`. The rest are dropped.
     private static let singlesMax: UInt64 = 1_000
 
     private let handler: any RecorderHandler

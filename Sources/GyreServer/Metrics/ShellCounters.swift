@@ -137,7 +137,7 @@ struct AnswerTally {
 final class ShellCounters {
     /// The totals at the last `CONFIG RESETSTAT`. Only `INFO` subtracts them, because metrics must never decrease.
     var infoBaseline = InfoTotals()
-    /// Entries ever added to `ACL LOG`.
+    /// The total number of entries that have been added to `ACL LOG`.
     var denialsLogged = 0
     var connectionsAccepted: UInt64 = 0
     /// Connections refused because there were too many.
@@ -148,7 +148,7 @@ final class ShellCounters {
     var handshakesRefused: UInt64 = 0
     /// Invalid frames, each of which closed its connection.
     var framesRejected: UInt64 = 0
-    /// Answers and messages too large to be sent.
+    /// The number of client responses and peer messages that were too large to send.
     var framesUnsendable: UInt64 = 0
     /// Messages to peers that were dropped because there was no connection or its queue was full.
     var peerMessagesDropped: UInt64 = 0
@@ -187,7 +187,7 @@ final class ShellCounters {
         self.answered.record(operation, response, valueBytes: valueBytes, took: span)
     }
 
-    /// Names and values, in a fixed order, for status.
+    /// The names and values of the counters for the status report, in a fixed order.
     var named: [StatusReport.Counter] {
         [
             StatusReport.Counter(name: "connections_accepted", value: self.connectionsAccepted),

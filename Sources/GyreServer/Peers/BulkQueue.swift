@@ -23,9 +23,9 @@ struct BulkQueue {
     private static let overheadBytes = 256
 
     private var entries = CircularBuffer<Entry>()
-    /// The subjects of the entries, and of the messages that were taken since `takeReleased`.
+    /// The subjects of the queued messages, and of those that `takeLong` has returned since the last `takeReleased`.
     private var subjects: Set<Subject> = []
-    /// The number of long messages that were taken since `takeReleased`.
+    /// The number of messages that `takeLong` has returned since the last `takeReleased`.
     private(set) var takenCount = 0
     /// The size of the long messages that wait.
     private(set) var longBytes = 0

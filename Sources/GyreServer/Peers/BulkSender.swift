@@ -69,8 +69,8 @@ final class BulkSender {
         return true
     }
 
-    /// Remembers a forwarded request, and returns whether it was accepted before. A retry must not be sent: a new
-    /// connection may reach a restarted peer, which would not recognize the write and would apply it twice.
+    /// Remembers the tag of a forwarded request, and returns true if the request is a retry. A retry must not be sent:
+    /// a new connection may reach a restarted peer, which would not recognize the write and would apply it twice.
     private func isRepeatedForward(_ message: PeerMessage) -> Bool {
         if case .traced(_, let inner) = message { return self.isRepeatedForward(inner) }
         guard case .forward(let tag, _, _) = message else { return false }
@@ -127,7 +127,7 @@ final class BulkSender {
 
     private func onPiece(_ bytes: Int) {
         self.shell.counters.sentBytes &+= UInt64(bytes)
-        // Keep `frameBytes` above zero until `onWritten`, which queues the next of the waiting `values`.
+        // The frame must count as unsent until `onWritten` runs, so never let `frameBytes` reach zero here.
         self.frameBytes = max(1, self.frameBytes - bytes)
         self.countMemory()
     }

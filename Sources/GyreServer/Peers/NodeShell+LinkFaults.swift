@@ -8,7 +8,7 @@ import NIOPosix
 
 /// Records why dials fail, for the status report.
 extension NodeShell {
-    /// The maximum number of recorded addresses. At the limit all are cleared. Those that are still being dialed are
+    /// The maximum number of entries in `dialFaults`. At the limit it is cleared, and the addresses that still fail are
     /// recorded again within seconds.
     private static let dialFaultsMax = 2 * MembershipOptions.membersMax
     /// Reasons are truncated, because they may come from another process.
@@ -48,7 +48,7 @@ extension NodeShell {
     private func fault(ofSeed address: PeerAddress, isAlone: Bool) -> LinkFault? {
         guard isAlone, self.peerClaims.isEmpty, self.linksByAddress[address]?.isOpen == true else {
             let fault = self.dialFaults[address]
-            // Seeds are dialed rarely. The node that answered may since have joined under a different address.
+            // Seeds are rarely redialed, so the fault may be stale. Omit it if the seed's node now has a link.
             let hasJoined = fault?.foreignNode.map { self.links[NodeID(rawValue: $0)] != nil } ?? false
             return hasJoined ? nil : fault
         }

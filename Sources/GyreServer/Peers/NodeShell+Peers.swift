@@ -42,9 +42,9 @@ extension NodeShell {
         self.resolveSeedsAgain()
     }
 
-    /// Dials peers that claim a different address than their link has. Such a peer has either moved or is running
-    /// twice. In the second case, one process would otherwise never hear from this node, and so never learn of the
-    /// other. This runs only once a second, because two such processes would keep displacing each other's link.
+    /// Dials each peer whose handshake gave an address other than that of the link to it. Such a peer has either moved
+    /// or is running as two processes. Without this dial, one of the two would never hear from this node, and so never
+    /// learn of the other. This runs only once a second, because each new link replaces the link to the other process.
     private func dialClaims() {
         for (node, address) in self.peerClaims.values {
             if let link = self.links[node], link.address != address { self.dial(address) }

@@ -318,7 +318,8 @@ final class PeerLink: ChannelInboundHandler {
         return self.speak(message)
     }
 
-    /// Sends a short message on a full link. Short messages have extra room, so that long ones cannot starve them.
+    /// Sends a short message on a full link. Short messages may exceed the output limit by an eighth, so that long ones
+    /// cannot starve them.
     private func squeeze(_ message: PeerMessage) -> Bool {
         guard message.isShort, self.squeezedBytes < self.outputMost / 8 else { return false }
         let before = self.output.bytes.readableBytes
@@ -326,7 +327,7 @@ final class PeerLink: ChannelInboundHandler {
         return self.speak(message)
     }
 
-    /// Whether long values must wait. If so, enough output is pending that `onWritten` is certain to be called.
+    /// Whether so much output is unsent that long values must wait in `values`. `onWritten` sends them later.
     private var isBusy: Bool { self.countedBytes + self.output.bytes.readableBytes >= 16 * ConnectionOutput.lookBytes }
 
     private func onWritten() {

@@ -8,7 +8,7 @@ import Tracing
 ///
 /// An outgoing request is a client span, which ends when the reply arrives. An incoming request is a server span, which
 /// ends when this node replies. An unanswered span ends with an error when the link is lost, or after `lifetimeMax`.
-/// Once `openMax` spans are open, further requests are sent under the span of their operation.
+/// Once `openMax` spans are open, further requests get no span of their own and keep their operation's trace context.
 final class PeerSpans {
     /// The maximum number of open spans in each direction.
     static let openMax = 4_096

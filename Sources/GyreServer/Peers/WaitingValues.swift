@@ -8,7 +8,7 @@ import NIOCore
 /// messages and soon fill it. Other messages may overtake them, because they only answer a client and change no
 /// replica.
 struct WaitingValues {
-    /// Shorter values never wait.
+    /// Values of fewer bytes than this are sent without waiting here.
     static let bytesLeast = 2 << 10
     /// New values are refused once the oldest has waited this long.
     private static let waitMost = TimeSpan.seconds(2)

@@ -18,7 +18,7 @@ struct Info {
 
     /// The arguments that select all sections.
     private static let everything: Set<String> = ["all", "everything"]
-    /// No section has a longer name.
+    /// The maximum length of a section name.
     private static let nameBytesMax = 16
 
     let shell: NodeShell

@@ -4,7 +4,8 @@ import NIOCore
 /// The bytes that a connection has received while it could not run commands. They count toward `--memory`.
 ///
 /// They are stored in pieces, so that appending never moves much data, and memory is freed as commands are consumed.
-/// The node stores commands instead of their replies, because the size of a command is known in advance.
+/// The node buffers the commands instead of running them and buffering their replies, because it cannot know the size
+/// of a reply in advance.
 struct InputBacklog: ~Copyable {
     private static let pieceBytes = 64 << 10
 

@@ -32,8 +32,8 @@ final class LongCommands {
     func note(_ bytes: Int, from connection: RedisConnection) {
         let now = self.shell.now.instant
         guard now < self.sharedUntil else { return }
-        // The next step belongs to the paused connections. Otherwise senders that never exhaust a step would starve
-        // them.
+        // While connections are paused, leave the next step's budget to them. Otherwise connections that stay within
+        // the budget would starve them.
         if now >= self.stepEnds, self.line.isEmpty { self.beginStep() }
         self.bytesLeft -= bytes
         guard self.bytesLeft <= 0 else { return }

@@ -18,7 +18,7 @@ extension NodeShell {
         Self.aside.async { done.succeed(work()) }
     }
 
-    /// Encodes a long frame on another thread. Set `convertsRecords` if this involves more work than a checksum.
+    /// Encodes a long frame on another thread. Set `convertsRecords` if `encode` converts records, which is slow.
     func encodeAside(
         convertsRecords: Bool = false, _ encode: @escaping @Sendable () throws -> FrameParts
     ) -> EventLoopFuture<FrameParts> {
@@ -30,11 +30,11 @@ extension NodeShell {
 
     func freeAside(_ value: some Sendable) {
         let last = Mutex(Optional(value))
-        // Go through the loop first, so that the caller has released its reference.
+        // Wait for the caller to release its reference, so that the last one is released on the `aside` queue.
         self.loop.execute { Self.aside.async { last.withLock { $0 = nil } } }
     }
 
-    /// Waits for the submitted jobs, which need the loop to deliver their results.
+    /// Waits for the jobs on the background queues. Call this before the loop stops, because they report to it.
     static func finishAside() async {
         for queue in [self.aside, self.frames] {
             await withCheckedContinuation { continuation in queue.async { continuation.resume() } }

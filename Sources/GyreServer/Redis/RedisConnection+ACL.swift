@@ -150,8 +150,8 @@ extension RedisConnection {
         }
     }
 
-    /// Applies `ACL SETUSER` after hashing. Hashing is slow, so the requesting user and the target user are both
-    /// checked again.
+    /// Applies `ACL SETUSER` once its passwords are hashed. Users may have changed during the hashing, so this checks
+    /// the client's permission and looks up the target user again.
     private func set(
         _ name: UserName, _ words: [ByteBuffer], _ stored: [StoredSecret],
         _ matches: [ByteBuffer: [StoredSecret]], _ done: @escaping (Reply) -> Void

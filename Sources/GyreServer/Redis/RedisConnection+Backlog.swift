@@ -30,8 +30,8 @@ extension RedisConnection {
         string: "-OVERLOADED the pipeline exceeds the node's --memory limit, so this command was not run; "
             + "send fewer commands before reading replies\r\n")
 
-    /// The whole mebibytes received so far. Less does not count as progress, so that a trickle of input cannot keep a
-    /// backlog in memory indefinitely.
+    /// The number of whole mebibytes received so far. Rounding down ensures that a client cannot keep its backlog in
+    /// memory indefinitely by sending a trickle of bytes.
     var inputProgress: Int { self.overflow == nil ? self.receivedBytes >> 20 : 0 }
 
     /// Whether the connection may stay paused until the client reads its replies. Other pauses end without the client's
@@ -41,8 +41,8 @@ extension RedisConnection {
         return !self.isWritable || self.client.isPaused || self.isAnswered && !self.waitsForTurn
     }
 
-    /// The size limit of this connection's backlog. All backlogs together leave a quarter of the memory budget free.
-    /// Beyond that, each backlog leaves as much memory for other clients as it uses.
+    /// The size limit of this connection's backlog: the free memory minus a quarter of the budget. The limit falls as
+    /// the backlog grows, so a backlog leaves at least its own size, plus that quarter, for other clients.
     private var backlogBytesMax: Int {
         max(Reservation.freeBytes, self.shell.memory.left - self.shell.memory.most / 4)
     }

@@ -61,8 +61,8 @@ extension RedisConnection {
         self.client.leave()
     }
 
-    /// Closes a connection that sent an HTTP request. Any web page can make a browser send commands to this port in a
-    /// request body. The lines before this point are answered, and no further line is read.
+    /// Closes a connection that sent an HTTP request, because any web page can make a browser send Redis commands to
+    /// this port in a request body. The lines that were already parsed are answered, and no further line is read.
     func refuseBrowser() {
         self.shell.counters.framesRejected += 1
         self.shell.notice(

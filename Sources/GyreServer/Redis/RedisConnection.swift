@@ -209,7 +209,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
 
     /// Starts the received commands for as long as the limits allow.
     func readOn() {
-        // Each command that starts is charged separately.
+        // Release the charge for buffered input. `chargeCommands` charges again for whatever does not start.
         self.unparsed.bytes = 0
         defer {
             self.client.endInput()

@@ -2,9 +2,9 @@ import GyreBase
 
 /// Decides which Redis commands to refuse when too many operations are in flight.
 ///
-/// Replies keep the order of their commands, so a refusal waits for all commands that were admitted before it. A burst
-/// may fill the node to its limit. After that, a lower limit keeps the queue short for a period, called a spell. Spells
-/// have a fixed end, because clients that retry immediately would otherwise prolong them forever.
+/// Replies keep the order of their commands, so with a long queue even a refusal reaches its client late. A burst may
+/// fill the node to its limit of operations. After that, a lower limit keeps the queue short for a period, called a
+/// spell. Spells have a fixed end, because clients that retry immediately would otherwise prolong them forever.
 struct Shedding {
     /// During a spell, the node's limit is divided by this number.
     private static let share = 8

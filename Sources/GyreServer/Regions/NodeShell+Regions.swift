@@ -14,7 +14,7 @@ import NIOCore
 struct ShellRegions {
     var links: [UInt64: RegionLink] = [:]
     var lastNumber: UInt64 = 0
-    /// For a node without a region, the region of the first peer that had one.
+    /// The region that this node reports while it has none of its own: the first that a peer reported.
     var firstMet: String?
     /// The metrics of each remote region, and the byte total that was last published to its counter.
     var meters: [String: (gauges: [Gauge], sent: Counter, bytes: UInt64)] = [:]

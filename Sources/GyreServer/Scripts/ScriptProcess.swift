@@ -12,7 +12,7 @@ final class ScriptProcess: @unchecked Sendable {
     struct Message {
         let kind: gyre_script_kind
         let value: UInt32
-        /// The message's words, each preceded by its length.
+        /// The message's fields, called words. Each is preceded by its length.
         var words: ByteBuffer
     }
 
@@ -146,7 +146,7 @@ final class ScriptProcess: @unchecked Sendable {
 }
 
 extension ScriptProcess.Message {
-    /// Removes and returns the next word. `number` formats a word that is a double.
+    /// Removes and returns the next word, or nil at the end. If the word is a `Double`, `number` converts it to text.
     mutating func next(number: (Double) -> ByteBuffer) throws(ScriptProcess.Trouble) -> ByteBuffer? {
         guard self.words.readableBytes > 0 else { return nil }
         guard let length = self.words.readInteger(endianness: .host, as: UInt32.self) else { throw .broken }

@@ -9,8 +9,8 @@ import Synchronization
 ///
 /// The total limit on running scripts is one higher than the limit per user, so that no user can block all others.
 ///
-/// A read-only script may wait for a lock, whose holder may be waiting for a process. One further process is therefore
-/// reserved for scripts that hold locks.
+/// A running read-only script may wait for a key lock whose holder is a script that waits for a free process. To avoid
+/// this deadlock, one further process is reserved for scripts that hold locks.
 ///
 /// Sendable: a lock protects all mutable state.
 final class ScriptProcesses: Sendable {
@@ -191,7 +191,8 @@ final class ScriptProcesses: Sendable {
         return started
     }
 
-    /// The oldest job of the users with the fewest scripts running, or else the oldest that needs the reserved process.
+    /// Chooses the next job to start: the oldest among the users with the fewest running scripts. If the limits allow
+    /// none, it chooses the oldest job that holds locks, to run in the reserved process.
     private func nextJob(in state: State) -> (job: Job, usesReserve: Bool)? {
         if state.running.count - (state.isReserveInUse ? 1 : 0) <= self.most {
             let firsts = state.lines.values.lazy.filter { $0.running < self.most }.compactMap { line in

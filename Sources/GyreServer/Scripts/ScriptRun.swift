@@ -13,8 +13,8 @@ struct ScriptRun {
     /// The CPU time limit of a script, including its commands. It is short because the script's keys are locked
     /// meanwhile.
     private static let processorSpan = TimeAmount.seconds(1)
-    /// Extra CPU time per command, which compensates for the cost of the pipes, and the number of commands that receive
-    /// it.
+    /// Each of a script's first `freeCalls` commands adds `callSpan` to its CPU time limit, to compensate for the cost
+    /// of the pipes.
     private static let (callSpan, freeCalls) = (TimeAmount.microseconds(15), 200_000)
     /// The limit on a script's elapsed time, including waits for the store and for a CPU.
     private static let wholeSpan = TimeAmount.seconds(60)
@@ -26,7 +26,8 @@ struct ScriptRun {
     private let kill: ScriptProcesses.Kill?
     private let beganAt = NIODeadline.now()
     private var lookedAt = NIODeadline.now()
-    /// The CPU time at the first check. Most scripts end before that check, and so avoid its system calls.
+    /// The process's CPU time at the first check of the limits. It is not read earlier, so that short scripts avoid the
+    /// system call.
     private var usedBefore: TimeAmount?
     private var calls = 0
 

@@ -62,7 +62,7 @@ package final class AccessSnapshot: Sendable {
         self.mode(for: requester) == .on ? self.allowance(of: requester).visible(keys, in: bucket) : keys
     }
 
-    /// The user name to log for a login. Nil if no such user exists, because the name may then be a misplaced secret.
+    /// The user name to log for a login. Nil for an unknown name, which may be a secret typed in the wrong field.
     package func loggedName(_ user: ByteBuffer) -> UserName? {
         (try? UserName(user)).flatMap { name in self.table.withLock { $0.rights(of: name) } == nil ? nil : name }
     }

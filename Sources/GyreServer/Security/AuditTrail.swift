@@ -27,8 +27,8 @@ package struct AuditTrail: Sendable {
     /// Whether reads and writes of `bucket` are logged.
     package func covers(_ bucket: ByteBuffer) -> Bool { self.buckets.contains { $0.covers(bucket) } }
 
-    /// Logs each key in a page of the change feed, using `event` as a template. A log without keys gets one line per
-    /// bucket.
+    /// Logs each key in a page of the change feed, using `event` as a template. If the audit log is configured to omit
+    /// keys, it gets one line per bucket instead.
     package func note(feed response: ClientResponse, as event: AuditEvent) {
         guard case .inquired(let body) = response, let page = try? FeedPage(fieldBytes: body) else { return }
         var event = event

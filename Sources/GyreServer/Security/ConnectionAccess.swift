@@ -49,7 +49,7 @@ struct ConnectionAccess: Sendable {
 
     /// Returns the reason why the client may not send `request`, or nil if it may.
     func objection(to request: ClientRequest) -> String? {
-        // Read access to all buckets suffices: a backup needs their properties, and shows every key's name anyway.
+        // A backup needs the bucket list. Allow it to users who may read all buckets, as they see the names anyway.
         if case .admin(.bucketList) = request, self.allowance.objection(to: .everywhere(.read)) == nil { return nil }
         let isDelete = if case .write(.delete) = request { true } else { false }
         return self.allowance.objection(to: request.accessNeed, key: request.name?.key, isDelete: isDelete)

@@ -115,7 +115,7 @@ extension NodeShell {
     ) -> String? {
         guard self.watches(access.requester) else { return nil }
         var parts = parts()
-        // Check a denied part first, so that the audit log does not show the other parts as done.
+        // Logging a part marks it as done, so move a denied part to the front, where it ends the loop at once.
         if self.accessMode(for: access.requester) == .on,
             let denied = parts.first(where: { access.objection(to: $0) != nil })
         {

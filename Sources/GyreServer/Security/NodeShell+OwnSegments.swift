@@ -5,7 +5,8 @@ import GyreMessages
 import GyreRedis
 import NIOCore
 
-/// A user with key patterns may read the segments of its own long lists, which `gyre export` does (docs/internals/access.md).
+/// Lets a user who is restricted by key patterns read the segments of the long lists that match those patterns. `gyre
+/// export` needs this (docs/internals/access.md).
 extension NodeShell {
     /// The segment that `request` reads, if the user has the necessary grant and only the user's key patterns forbid
     /// the read.

@@ -113,7 +113,7 @@ package final class ServerTLS: Sendable {
         }
     }
 
-    /// Sets the names that belong only to removed nodes. Returns true if the set has changed.
+    /// Sets the names of removed nodes that no current member uses. Returns true if the set has changed.
     func note(removedNodes names: Set<String>) -> Bool {
         self.removedNodes.withLock { known in
             defer { known = names }

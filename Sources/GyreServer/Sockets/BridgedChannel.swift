@@ -16,7 +16,7 @@ final class BridgedChannel: Channel, ChannelCore, Outlet, @unchecked Sendable {
     private let bridge: SocketBridge
     private let ended: EventLoopPromise<Void>
     private var handedBytes = 0
-    /// `handedBytes` may grow to this value without exceeding `roomBytes`. It is based on the last read of `sentBytes`.
+    /// The cached sum of the bridge's `sentBytes` and `roomBytes`. Writes fit while `handedBytes` stays within it.
     private var roomUntil = 0
     private var isReading = true
     /// The only handler in the pipeline, or nil once the channel is closed.

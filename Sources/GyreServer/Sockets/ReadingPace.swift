@@ -1,5 +1,5 @@
-/// Decides how long a socket thread sleeps after it passes its input to the node's loop, so that its next batch is
-/// larger.
+/// Decides how long a socket thread sleeps after it passes its input to the node's loop, so that more input accumulates
+/// for the next batch.
 ///
 /// Waking two threads for one request costs a fifth as much as the request itself. However, sleeping delays replies,
 /// and therefore the next request of a client that waits for its reply. The sleep is thus short compared with the
@@ -49,7 +49,7 @@ package struct ReadingPace {
             (self.span, self.spanBegan, self.connections, self.reads) = (self.span + 1, now, 0, 0)
         }
         self.readsHanded = self.reads
-        // A thread that finds twice as many reads as a sleep gathers is too busy to sleep.
+        // Do not sleep if this batch already has twice as many reads as a sleep would gather: the thread is busy.
         return self.gain >= Self.gainLeast && found < 2 * self.gain ? max(0, self.rest - Self.slack) : 0
     }
 }

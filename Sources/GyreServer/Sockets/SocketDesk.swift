@@ -2,8 +2,8 @@ import Glibc
 import NIOCore
 import Synchronization
 
-/// Connects the node's loop with one socket loop. Each loop has its own side, and they identify connections by number,
-/// so that a request touches no object from two CPUs.
+/// Connects the node's loop with one socket loop. The first uses only the `NodeSide`, and the second only the
+/// `SocketSide`. They identify connections by number, so that no object of a request is accessed from two CPUs.
 struct SocketDesk: Sendable {
     let sockets: SocketSide
     let node: NodeSide
@@ -88,8 +88,8 @@ final class NodeSide: @unchecked Sendable {
             switch news.what {
             case .receivedShort(let range):
                 if range.upperBound > copied.upperBound {
-                    // Copy the next few payloads into the same buffer. It is small, so a request that retains it wastes
-                    // little.
+                    // Copy the next few payloads too, to save allocations. Keep the buffer small, because a request
+                    // that holds a slice retains all of it.
                     copied = (range.lowerBound..<enclosed.count).prefix(max(range.count, Self.sharedBytes))
                     if self.short.capacity > 4 * copied.count { self.short = ByteBuffer() }
                     self.short.clear(minimumCapacity: copied.count)

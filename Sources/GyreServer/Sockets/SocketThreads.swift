@@ -10,11 +10,11 @@ import Synchronization
 ///
 /// Sendable: each part is accessed only on its own loop.
 final class SocketThreads: Sendable {
-    /// With at least this many CPUs, the node's own thread is the bottleneck.
+    /// With at least this many CPUs, the node's loop is the bottleneck, so socket threads are worthwhile.
     private static let processorsMin = 8
-    /// With fewer than `processorsMin` CPUs, the node's loop serves this many TLS connections itself, which is faster.
-    /// One thread serves the rest, so that thousands of clients that connect or disconnect at once do not delay the
-    /// others.
+    /// With fewer than `processorsMin` CPUs, the node's loop serves this many TLS connections itself, which is faster
+    /// than a handoff between threads. One socket thread serves the rest, so that thousands of clients that connect or
+    /// disconnect at once do not delay the others.
     private static let fewConnections = 128
 
     /// The event loops that own the sockets.
