@@ -152,8 +152,7 @@ package final class AuditLog: Sendable {
             }
             state.entries.append(entry)
             state.bytes += entry.bytes
-            // While writes fail, the scheduled retry may be a second away. An administrative command cannot wait for
-            // it.
+            // After a failed write, the retry may be a second away. An admin command cannot wait for it.
             guard !state.isScheduled || isCommand else { return .waits }
             state.isScheduled = true
             return .mustDrain
