@@ -4,13 +4,14 @@ package import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Merges the hints, the prepared records and the records of former owners in one partition, in storage order.
+/// Collects the records of one partition that a backup must add to those of the owners: hints, prepared records of
+/// committed transactions, and the records of former owners.
 ///
-/// It keeps one page of each source in memory, and produces each key once, as a whole record.
+/// It keeps one page of each source in memory, and produces each key once, as a whole record, in storage order.
 package struct CutAdditions: Sendable {
     /// The caller's next action.
     package enum Step: Sendable {
-        /// Ask the view of this node, and pass the result to `take`.
+        /// Send this question to the node's snapshot (*view*), and pass the answer to `take`.
         case ask(NodeID, ViewQuestion)
         /// Merge these records into the backup.
         case merge([NamedRecord])
@@ -42,7 +43,7 @@ package struct CutAdditions: Sendable {
 
         init(_ entry: NamedRecord, sources: [NodeID]) {
             self.entry = entry
-            // Treat an undecodable record as a tail. It continues no stored journal, and so is reported as lost.
+            // Treat an undecodable record as a tail. Applying it will fail, so it is reported as lost.
             self.isTail = (try? Siblings(encoded: entry.record))?.hasTail ?? true
             self.sources = sources[...]
         }

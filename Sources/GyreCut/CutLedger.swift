@@ -70,7 +70,7 @@ package struct CutLedger: Sendable {
     }
 
     private mutating func addStreams(of survey: ViewSurvey) {
-        // A former owner can have the only copy of a delivered hint until it has handed the partition over.
+        // Read former owners too. Until its handoff, one may have the only copy of a write that arrived as a hint.
         for partition in survey.storedPartitions.map({ Int($0) }) where self.report.owners.indices.contains(partition) {
             guard !self.report.owners[partition].contains(survey.node) else { continue }
             self.streams[partition, default: []].append(CutAdditions.Stream(node: survey.node, target: nil))

@@ -13,11 +13,11 @@ package struct CutRetries: Sendable {
         case giveUp(String)
     }
 
-    /// After this many attempts in which nodes responded too late, nodes may delay their write replies for longer.
+    /// After this many attempts in which nodes responded too late, each further one doubles `limitMilliseconds`.
     private static let quickAttempts = 3
     private static let lateAttemptsMax = 10
-    /// How many other coordinators to try. Attempts that reach no majority and attempts that miss W nodes each have
-    /// this limit.
+    /// How many other coordinators to try after a cut that lacks too many nodes. Cuts without a majority and cuts that
+    /// lack at least W nodes are counted separately.
     private static let replacementsMax = 2
     private static let busyWaitMax = TimeSpan.seconds(90)
     private static let ringWaitMax = TimeSpan.seconds(600)
@@ -81,7 +81,7 @@ package struct CutRetries: Sendable {
                     + "take a consistent cut; check 'gyre status' for slow nodes")
         }
         let highest = CutReport.limitMilliseconds.upperBound
-        // If half of the members seem late, the coordinator is more likely to be at fault.
+        // Exclude late nodes, unless half of the members are late or absent, which suggests a faulty coordinator.
         if self.limitMilliseconds == highest, (report.late.count + report.absent.count) * 2 < memberCount {
             self.excluded += report.late
         }

@@ -25,12 +25,12 @@ struct PreparedTransaction {
         case .decision(let parties, _, let accepted, let outcome):
             self.deciders = parties.deciders
             if let accepted, accepted.ballot >= self.highest?.ballot ?? .zero { self.highest = accepted }
-            // A late recovery reports `abort` if the commit's records are already removed. The commit must win.
+            // A commit takes precedence, because a late recovery reports `abort` once the commit's records are removed.
             if let outcome, self.learned != .commit { self.learned = outcome }
         }
     }
 
-    /// Resolves the transaction as a recovery would if it had promises from the nodes in `surveyed`.
+    /// Decides the outcome as transaction recovery would if exactly the nodes in `surveyed` had answered it.
     func resolution(surveyed: Set<NodeID>) -> Resolution {
         if let learned = self.learned { return learned == .commit ? .commit : .abort }
         guard self.deciders.count(where: { surveyed.contains($0) }) * 2 > self.deciders.count else { return .unknown }

@@ -44,7 +44,7 @@ package protocol RedisHost: Store {
     /// Sends a message to `node`, or to all peers if it is nil. Peers that do not support `format` are skipped. The
     /// message may be lost.
     func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion)
-    /// Sends a message to one node of each other region. The message may be lost.
+    /// Sends a pub/sub message to one node of each other region. The message may be lost.
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer)
     /// Makes the node report all changes and expiries for the duration of `span`.
     func reportChanges(for span: TimeSpan)
@@ -88,7 +88,7 @@ package protocol Connection: AnyObject {
     var remote: String { get }
     /// The client's IP address without the port.
     var remoteHost: String { get }
-    /// Sends the next reply or message.
+    /// Sends the next reply or push message.
     func write(_ reply: Reply, _ version: ProtocolVersion)
     /// Sends `-OVERLOADED` the given number of times.
     func writeOverloaded(times: Int)

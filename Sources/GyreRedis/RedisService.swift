@@ -23,7 +23,7 @@ package final class RedisService {
         /// Nodes with tracking clients subscribe to the changes of the others.
         case tracking = "\0tracking"
 
-        /// The first format whose nodes understand the channel.
+        /// The format version that a peer must support to receive messages on this channel.
         var format: FormatVersion {
             switch self {
             case .filled, .scripts, .notifications: .messages
@@ -46,7 +46,7 @@ package final class RedisService {
     unowned let host: any RedisHost
     /// Runs the transactions of all clients.
     package let executor: Executor
-    /// The sample of requested keys, which includes those of other protocols.
+    /// The hot-key statistics, which sample the keys requested over all protocols.
     package let traffic: KeyTraffic
     /// The per-command statistics.
     package let statistics = CommandStatistics()
@@ -224,7 +224,7 @@ package final class RedisService {
             self.blocked.onWake(name, nextSince: nextSince)
         case .woken(let name): self.waiterRegistry.onWoken(node, for: name)
         case .filledRecently(let name, let lookedAt, let age):
-            // Read the key again if the fill may have followed the read. Transit time at worst causes a needless read.
+            // Look again if the fill may be newer than the last read. Network delay at worst causes a needless read.
             if self.host.instant.since(lookedAt) >= age { self.blocked.onWake(name, nextSince: nil) }
         }
     }
@@ -271,7 +271,7 @@ package final class RedisService {
 
     /// Publishes a message to the subscribers on all members of this cluster.
     package func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
-        // Older nodes of other regions let clients publish on Sentinel channels.
+        // Drop these, because an older node in another region may have let a client publish on a Sentinel channel.
         guard !SentinelChannels.contains(channel) else { return }
         let format: FormatVersion = Channel.isShard(channel) ? .streams : .messages
         if NodeChannel(channel) == nil {

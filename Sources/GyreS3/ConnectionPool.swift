@@ -17,8 +17,8 @@ final class ConnectionPool: Sendable {
     /// silently.
     private static let idleTimeMax = TimeAmount.seconds(15)
     private static let unsentBytesMax: SocketOptionValue = 256 << 10
-    /// The event loop of all connections. Callers block, so it needs a thread on which no caller runs. It lasts until
-    /// the process exits.
+    /// The event loop of all connections. It has its own thread, because callers block theirs while they wait for a
+    /// reply. It lasts until the process exits.
     private static let loop: any EventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 
     private let address: Endpoint

@@ -8,7 +8,7 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
     /// A name or an IP address, without brackets.
     var host: String
     let port: Int
-    /// Empty, or starts with a slash and does not end with one. It needs no percent-encoding.
+    /// The base path. It is empty, or starts with a slash and does not end with one. It needs no percent-encoding.
     var path: String
 
     /// The value of the `Host` header.

@@ -104,7 +104,7 @@ final class ExchangeHandler: ChannelInboundHandler {
         guard self.current === exchange, let context = self.context else { return }
         let length = min(Self.chunkBytes, exchange.unsent.readableBytes)
         let written = context.eventLoop.makePromise(of: Void.self)
-        // A failed write closes the channel, which ends the exchange after any early reply has been read.
+        // Only success is handled. A failed write closes the channel, and that ends the request after any early reply.
         written.futureResult.assumeIsolated().whenSuccess {
             exchange.lastProgress = .now()
             guard exchange.unsent.readableBytes > 0 else { return }

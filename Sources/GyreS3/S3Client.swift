@@ -67,7 +67,7 @@ package final class S3Client: Sendable {
         return size
     }
 
-    /// Lists all keys that start with `prefix`. With a delimiter, keys that have it after the prefix are grouped.
+    /// Lists all keys that start with `prefix`. Keys that contain `delimiter` after it are returned as common prefixes.
     package func list(prefix: String, delimiter: String? = nil) throws(S3Error) -> S3Listing {
         var query = ["list-type": "2", "encoding-type": "url", "prefix": prefix]
         query["delimiter"] = delimiter

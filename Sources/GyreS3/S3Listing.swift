@@ -34,7 +34,7 @@ struct ListingPage {
     /// Nil on the last page.
     private(set) var continuationToken: String?
 
-    /// Parses a page. Throws if it may be incomplete, because callers delete the files that no listed backup needs.
+    /// Parses a page. Throws if it may be incomplete, because callers would delete the files of a backup that it omits.
     init(_ body: ByteBuffer, prefix: String) throws(RequestFailure) {
         guard let root = XMLNode.parse(body), root.name == "ListBucketResult" else {
             throw RequestFailure.notS3("the reply is not a bucket listing")

@@ -17,7 +17,7 @@ struct S3Request: Sendable {
         static let empty = Payload(ByteBuffer())
 
         let bytes: ByteBuffer
-        /// In hexadecimal.
+        /// The SHA-256 hash in hexadecimal.
         let sha256: String
         /// The MD5 hash in Base64. Buckets with object lock refuse an upload without it.
         let md5: String

@@ -35,7 +35,7 @@ package final class AtomicFile {
     package let descriptor: Int32
     private let path: String
     private let temporaryPath: String
-    /// Distinguishes this temporary file from a later one with the same name.
+    /// The inode of the temporary file, which shows whether another file has since taken its name.
     private let inode: ino_t
     private var isPending = true
     private var pace = SyncPace()

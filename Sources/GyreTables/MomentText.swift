@@ -4,7 +4,7 @@ import GyreSystem
 /// Converts between milliseconds since 1970 and RFC 3339 timestamps. A time after the year 9999 is written as a number.
 enum MomentText {
     private static let year10000: UInt64 = 253_402_300_800_000
-    /// The smallest accepted number. A smaller one is more likely to be in seconds.
+    /// The smallest number of milliseconds that is accepted. A smaller number is probably a timestamp in seconds.
     private static let year1973: Int64 = 100_000_000_000
 
     static func text(_ moment: UInt64) -> String {

@@ -3,8 +3,8 @@
 /// The check ignores leading apostrophes, so that `unguarded` reverses `guarded` and leaves `'tis` unchanged.
 enum SpreadsheetText {
     private static let apostrophe = UInt8(ascii: "'")
-    /// Any word that begins with one of these counts as a month. The set cannot shrink, because earlier exports added
-    /// apostrophes according to it.
+    /// Any word that begins with one of these counts as a month. Never remove a prefix, or an import would keep the
+    /// apostrophes that earlier exports added because of it.
     private static let monthPrefixes = Set(
         "jan feb mar apr may jun jul aug sep oct nov dec mär mrz mai okt dez fév avr jui aoû déc ene abr ago dic".split(
             separator: " "))

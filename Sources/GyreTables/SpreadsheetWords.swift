@@ -30,7 +30,7 @@ enum SpreadsheetWords {
         금요일 토 토요일 min minggu sen senin sel selasa rab rabu kam kamis jum jumat sabtu
         """)
 
-    /// Full and abbreviated, in each grammatical case that dates use.
+    /// The full and abbreviated names of months, in each grammatical case that dates use.
     static let months = Self.set(
         """
         jan january feb february mar march apr april may jun june jul july aug august sep september oct october nov

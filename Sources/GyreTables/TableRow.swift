@@ -40,8 +40,8 @@ package struct TableRow: Sendable {
     /// The number of rows that this key has.
     var siblings = 1
 
-    /// Converts a record to rows as of `now`, oldest sibling first. Versions that merge with the latest version become
-    /// one row.
+    /// Converts a record to one row per sibling as of `now`, oldest first. If the latest sibling is a counter or a
+    /// collection, the siblings of its type are merged into its row.
     package static func rows(of key: ByteBuffer, _ record: Siblings, at now: UInt64) throws -> [TableRow] {
         guard let last = record.versions.max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) }) else { return [] }
         let merges = last.collectionKind != nil || last.isCounter

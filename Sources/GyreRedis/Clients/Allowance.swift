@@ -174,7 +174,7 @@ package final class Allowance: Rights {
         guard self.onAllKeys != [.read, .write] else { return nil }
         // Listings are allowed, because they omit the keys that the user may not see.
         if command.keys.isNone { return self.objection(to: permissions, on: nil, in: first).map { ($0, first) } }
-        // As in Redis, this needs access to all keys, because the names are not known before the command runs.
+        // As in Redis, a command whose keys are unknown until it runs needs read access to all keys.
         if command.flags(for: arguments).contains(.readsAnyKey),
             let reason = self.objection(to: .read, on: nil, in: first)
         {

@@ -47,7 +47,7 @@ final class Batch: Work {
     private var reservation: Reservation
     /// The size of the replies to earlier batches of the same `EXEC`.
     var earlierReplyBytes = 0
-    /// For a pipeline, the part counts at which a command is complete, so that the batch may end early.
+    /// For a `PipelineGroup`, the end index in `parts` of each command. The batch may stop early at these indices.
     var commandEnds: Set<Int> = []
     /// The indices of the parts whose keys are already counted in the node's traffic.
     var countedParts: Set<Int> = []
@@ -91,8 +91,8 @@ final class Batch: Work {
     var hasScript: Bool { !self.scripts.isEmpty }
     var hasLater: Bool { self.parts.contains { if case .later = $0 { true } else { false } } }
 
-    /// The keys that the batch accesses, for ordering in its pipeline. A batch with a script or a message counts as
-    /// accessing all keys, because a script may use any key and a message must follow all earlier writes.
+    /// The keys that the batch accesses, for ordering in its pipeline. A batch with a script or a `PUBLISH` counts as
+    /// accessing all keys, because a script may use any key and a `PUBLISH` must follow all earlier writes.
     var access: KeyAccess {
         let isAboutNames = self.parts.allSatisfy {
             guard case .command(let command, let arguments, _) = $0 else { return false }
@@ -154,7 +154,7 @@ final class Batch: Work {
     var isJoined: Bool { !self.commandEnds.isEmpty }
     var requestBytes: Int { self.calls.reduce(0) { $0 + $1.arguments.keptBytes } }
 
-    /// Runs one command.
+    /// Runs the next part of the batch.
     func apply(to transaction: inout Transaction) -> Progress {
         if self.hasUnreservedGrowth {
             // Return once without running a command. The `Execution` reserves memory after a step, but not before a
@@ -233,8 +233,8 @@ final class Batch: Work {
         return .abandoned
     }
 
-    /// Returns how many of the next parts are scripts that may run as one sequence. A batch that is due to end early
-    /// must pass `withinCommand`, or its sequences could skip every boundary at which it can end.
+    /// Returns how many of the next parts are scripts that may run as one `ScriptSequence`. With `withinCommand`, the
+    /// count stops at the next index in `commandEnds`, so that a batch that has run too long can end there.
     private func consecutiveScriptCount(withinCommand: Bool) -> Int {
         var count = 0
         for place in self.parts.indices[self.replies.count...].prefix(ScriptSequence.scriptsMax) {
@@ -278,7 +278,7 @@ final class Batch: Work {
 
     func finish(_ error: ExecutionError?) {
         self.reservation.bytes = 0
-        // A batch that is too large runs again in parts, and each part counts its own traffic.
+        // A batch that is too large is split and run again, and the smaller batches then count the traffic.
         if error != .tooLarge { self.noteTraffic() }
         let replies = self.replies.takeAll()
         let refusal = error == nil || error == .abandoned ? self.refusal : error.map(Reply.init)

@@ -107,7 +107,7 @@ extension Client {
         guard command.access.isWrite else { return }
         command.isDelayedWrite = true
         if joinable != nil, command.values > 1 {
-            // The executor's memory limit covers these reads. Counting each key would keep groups small.
+            // Count one value, not one per key, so that more commands can queue. The executor limits the reads' memory.
             self.expectedValues -= command.values - 1
             command.values = 1
         }
@@ -139,7 +139,7 @@ extension Client {
     @discardableResult
     func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) -> PendingCommand? {
         if let delayed = self.delayedWrite {
-            // Start the delayed write now, unless this write would otherwise need a commit of its own.
+            // Keep the delayed write waiting only if this command or another one may share its transaction.
             let needsOwnCommit = command.access.isWrite && command.access.follows(delayed.access)
             if delayed.followers.isEmpty, !needsOwnCommit { self.releaseDelayedWrite() }
         } else if self.hasMoreInput, self.pipeline.count == 1, command.mayLeadGroup {
@@ -197,7 +197,7 @@ extension Client {
         command.joinable = nil
         command.startedAt = self.service.host.instant
         if let refusal = command.call.take()?.refusal {
-            // Complete it later, or the refusals of a long pipeline would recurse.
+            // Defer the completion, because it resumes the next command, and many refusals would recurse deeply.
             command.start = nil
             return self.service.host.goOnLater { self.complete(command, refusal) }
         }
@@ -241,7 +241,7 @@ extension Client {
 
     private func resumeFollowers(of command: PendingCommand, written: ByteBuffer?) {
         var followers = command.followers.takeAll()
-        // A follower that has waited for another command before may have been added after a later one.
+        // Restore pipeline order. A command that first waited for a different one may have been appended late.
         followers.sort { $0.number &- command.number < $1.number &- command.number }
         for follower in followers {
             if follower.readsEarlierWrite { self.read(follower, written: written) } else { self.resume(follower) }

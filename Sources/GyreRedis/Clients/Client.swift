@@ -219,7 +219,7 @@ package final class Client {
                 return .count(service.subscribers(of: channel))
             }
             guard self.pipeline.isEmpty, self.filling == nil else {
-                // A subscriber must get the reply before its own message, which a transaction would not ensure.
+                // A subscriber must get the reply before its own message, so its `PUBLISH` cannot join a `Batch`.
                 let part: Batch.Part? = self.isSubscribed ? nil : .publish(arguments[2], channel: channel)
                 return self.enter(KeyAccess(.publish, []), .other, bytes: arguments.keptBytes, joins: part) {
                     $0(publish())
@@ -345,6 +345,6 @@ package final class Client {
 }
 
 extension Command {
-    /// The kind of operation as which a data command is counted in the metrics.
+    /// The operation kind under which the metrics count this data command.
     var operation: OperationKind { self.flags.contains(.deletes) ? .delete : self.flags.contains(.write) ? .put : .get }
 }

@@ -3,7 +3,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// One data command as a transaction.
+/// Runs one data command as a transaction in the executor.
 final class CommandWork: Work {
     typealias Outcome = Result<Reply, ExecutionError>
 

@@ -88,7 +88,7 @@ final class PerKeyCommand {
                     self.release()
                     fanout.stop()
                 }
-                // Cached keys are answered at once, so a long list of them would never let other clients run.
+                // Cached keys are answered synchronously, so yield to other clients during a long list of keys.
                 guard part >= TransactionLimits.keysMax, self.client.service.host.isTurnOver else {
                     return fanout.end(bytes: bytes)
                 }

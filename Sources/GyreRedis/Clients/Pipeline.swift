@@ -16,7 +16,7 @@ struct KeyAccess {
         case queued
         /// Any other write.
         case update
-        /// Sends a message after all earlier writes have finished. Only later messages wait for it.
+        /// A `PUBLISH`, which waits for all earlier writes. Only a later `PUBLISH` waits for it.
         case publish
     }
 
@@ -127,7 +127,7 @@ final class PendingCommand {
     var readsEarlierWrite = false
     /// Whether the reply is suppressed.
     var isSilent: Bool
-    /// Whether delayed messages are sent after this command's reply.
+    /// Whether the pub/sub messages held back for this client are sent after this command's reply.
     var releasesMessages = false
     /// The number of commands directly after this one that were refused with `-OVERLOADED`.
     var refusedBehind = 0
@@ -137,7 +137,7 @@ final class PendingCommand {
     var reply: Reply?
 
     /// Whether the command runs even if its client disconnects first. This applies to the rest of an `EXEC`, to
-    /// messages and to writes. Some clients send writes and close the connection without reading the replies.
+    /// `PUBLISH` and to delayed writes. Some clients send writes and close the connection without reading the replies.
     var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish || self.isDelayedWrite }
 
     /// Whether this is a write that benefits from sharing a transaction with the following writes.

@@ -16,7 +16,7 @@ struct Joinable {
     let isCounted: Bool
 }
 
-/// Waiting commands of one connection that run as one transaction, which keeps their order without a commit for each.
+/// Waiting commands of one connection that run as one transaction. This keeps their order and needs only one commit.
 struct PipelineGroup {
     struct Member {
         let command: PendingCommand
@@ -30,7 +30,7 @@ struct PipelineGroup {
     private static let partsMax = 2_048
     /// The maximum total size of the commands' arguments.
     private static let bytesMax = 4 << 20
-    /// A longer run of plain `SET`s is left out of the group, because they are cheaper individually.
+    /// The maximum number of consecutive plain `SET`s in a group. A longer series is cheaper to run individually.
     private static let plainSetsMax = 16
     /// A command runs on its own after this many of its groups have failed. Otherwise each failing command of a
     /// pipeline would cost a transaction on the keys of all later ones.
@@ -166,7 +166,7 @@ extension Client {
     /// Completes the commands that have replies. The others wait again.
     private func end(_ group: PipelineGroup, replies: [Reply]) {
         let left = group.members.dropFirst(replies.count).filter { self.pipeline.contains($0.command) }
-        // These commands keep the `update` access from `beginGroup`, or a new command could overtake their followers.
+        // The commands in `left` keep their `update` access, or a new command could overtake those that wait for them.
         for member in left { member.command.start = member.start }
         for (member, reply) in zip(group.members, replies) {
             if member.command.values > 0 { self.pace.note(reply.bytesExpected) }

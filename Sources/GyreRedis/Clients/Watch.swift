@@ -47,8 +47,8 @@ final class Watch {
     func observe(_ keys: [KeyState]) {
         for key in keys where self.names.contains(key.name) {
             let earlier = self.versions[key.name] ?? key.version
-            // For an existing value, any difference breaks the watch, because the value may have lost a sibling. A
-            // missing key may differ only because its tombstone was collected.
+            // `isChanged` misses the loss of a sibling, so an existing key must have exactly the same version. The
+            // version of a missing key may differ merely because its tombstone was collected.
             if key.isChanged(since: earlier) || key.stamp != nil && key.version != earlier { self.isBroken = true }
             self.versions[key.name] = earlier
         }

@@ -25,7 +25,8 @@ enum ClusterCommands {
         }
     }
 
-    /// `CLIENT MAINT_NOTIFICATIONS ON|OFF [option value]...`. The options concern messages that Gyre never sends.
+    /// Implements `CLIENT MAINT_NOTIFICATIONS ON|OFF [option value]...`. The options are ignored, because they
+    /// configure notifications that Gyre never sends.
     static func chooseNotifications(_ arguments: Arguments, _ client: Client) throws {
         guard client.state.cluster.isOffered else { throw ReplyError.subcommand(arguments) }
         guard arguments.count % 2 == 1 else { throw ReplyError.syntax }

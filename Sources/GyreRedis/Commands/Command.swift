@@ -35,7 +35,8 @@ package final class Command: Sendable {
         static let readsAnyKey = Flags(rawValue: 1 << 24)
         /// The command does not read values.
         static let headOnly = Flags(rawValue: 1 << 13)
-        /// The command may make data available to a consumer, which then expects to see the earlier writes.
+        /// The command may make data available to a consumer, as a push does, so the earlier writes must be visible
+        /// first.
         static let feedsConsumers = Flags(rawValue: 1 << 14)
         /// The command counts as a delete in metrics.
         static let deletes = Flags(rawValue: 1 << 15)
@@ -59,7 +60,8 @@ package final class Command: Sendable {
         static let storesArgument = Flags(rawValue: 1 << 25)
     }
 
-    /// The longest argument, other than the value of a key. Messages and list elements must fit into smaller frames.
+    /// The longest argument, other than the value of a key. Pub/sub messages and list elements are sent between nodes
+    /// in frames whose size limit is lower than that of the frames for whole values.
     private static let argumentBytesMax = 16 << 20
     /// The maximum number of keys or channels for a command that cannot run key by key. Each key or channel needs far
     /// more memory than its name.
@@ -83,14 +85,15 @@ package final class Command: Sendable {
         case publish
     }
 
-    /// In lower case.
+    /// The command's name in lower case.
     package let name: String
     /// The number of arguments, including the name. A negative value -n means at least n.
     let arity: Int
     let flags: Flags
     let keys: Keys
     let handler: Handler
-    /// Returns a single request without a lock that is equivalent to the handler, if the arguments allow one.
+    /// Returns one request that has the same effect as the handler and needs no lock, or nil if these arguments need
+    /// the handler.
     let plain: (@Sendable (Arguments, ObjectName, Client) throws -> ClientRequest?)?
     /// Adjusts `flags` for commands whose flags depend on their arguments.
     private let refine: (@Sendable (Arguments, inout Flags) -> Void)?
@@ -219,8 +222,8 @@ package final class Command: Sendable {
         if !allowsOOM, self.flags.contains(.denyOOM), self.flags(for: arguments).isSuperset(of: [.write, .denyOOM]) {
             transaction.noteAddition()
         }
-        // A command that exceeds the size limit fails alone, so that other commands in the same write can still remove
-        // data.
+        // Keep a copy for undoing a command that makes the key too large. Only that command then fails, and others that
+        // share the write can still remove data.
         let mayPassLimit =
             !names.isEmpty && self.flags.contains(transaction.key.kind == .stream ? .write : .denyOOM)
             && transaction.key.bytes + arguments.keptBytes

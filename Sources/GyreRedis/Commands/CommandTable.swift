@@ -86,8 +86,8 @@ package enum CommandTable {
         }
     }
 
-    /// Describes the named commands. Repeated names share one description, which is a hundred times as large as the
-    /// name.
+    /// Describes the named commands. Each description is built only once, because it is a hundred times as large as its
+    /// name and a client may repeat a name many times.
     private static func descriptions(of names: [Keyword]) -> Reply {
         var known: [Keyword: Reply] = [:]
         for name in names where known[name] == nil { known[name] = Self.find(name).map(Self.description) }
@@ -127,8 +127,8 @@ package enum CommandTable {
         return .array(keys.map { .array([.bulk($0), flags]) })
     }
 
-    /// Returns the flags for all keys of a command. They are the same, because Gyre checks the same permissions on
-    /// each.
+    /// Returns the key flags that `COMMAND` reports. All keys of a command have the same flags, because Gyre checks the
+    /// same permissions on each.
     private static func keyFlags(_ permissions: Permissions?) -> Reply {
         let flags: [StaticString] = permissions?.contains(.write) ?? false ? ["RW", "update"] : ["RO", "access"]
         return .set(flags.map(Reply.simple))

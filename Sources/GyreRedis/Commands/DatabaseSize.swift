@@ -6,7 +6,7 @@ import NIOCore
 /// One `DBSIZE` command. It adds up the key counts of the partitions on which R owners agree
 /// (docs/internals/storage.md#counting-keys).
 final class DatabaseSize {
-    /// The total of the partitions whose owners agree.
+    /// The number of keys in the partitions whose owners agree, and the partitions that remain to be counted.
     struct Sum {
         /// A sum that includes no partition.
         static let unknown = Sum(keys: 0, open: nil)
@@ -57,7 +57,7 @@ final class DatabaseSize {
     private let bucket: ByteBuffer
     private let service: RedisService
     private var then: ((Sum) -> Void)?
-    /// The first response of the local node, whose ring is authoritative.
+    /// The local node's first response. It determines the ring, the owners to query, and how many of them must agree.
     private var plan: KeyCounts?
     private var owners: [Owner]
     private var keys = 0
@@ -92,7 +92,7 @@ final class DatabaseSize {
         }
         self.owners[index].answers += 1
         self.owners[index].hasFailed = answer == nil
-        // Ignore counts from a different ring, under which other nodes store the acknowledged writes.
+        // Ignore a node that uses a different ring, because it may lack acknowledged writes.
         if let answer, answer.ring == plan.ring, answer.counts.count == plan.counts.count {
             self.note(answer, from: index)
         }
@@ -123,10 +123,10 @@ final class DatabaseSize {
         }
     }
 
-    /// Returns the key count of a partition if `needed` owners have the same keys.
+    /// Returns the key count of a partition if `needed` owners report the same keys, and otherwise nil.
     ///
-    /// Under constant writes the owners never agree. After the last query, the result is then a count that lies within
-    /// the reported range of `needed` owners.
+    /// Under constant writes the owners never agree exactly. After their last query, a count is therefore accepted if
+    /// it lies between the lowest and the highest report of each of `needed` owners.
     private func agreed(_ said: [Said], by needed: Int) -> Int? {
         if let one = said.first(where: { one in said.count { $0.last == one.last } >= needed }) { return one.last.keys }
         let done = said.filter { self.owners[$0.owner].isDone }

@@ -90,7 +90,7 @@ enum Listings {
         var (count, bytes) = (0, 0)
         var reservation = Reservation(in: client.service.memory)
         return Self.walk(listing, client, as: client.user) { found, isLast in
-            // Encode the keys now. A separate key would use several times its size, and keep its page alive.
+            // Encode the keys now. Keeping each as a slice would cost several times its size, and keep its page alive.
             var page = ByteBuffer()
             for key in found { ReplyEncoder.bulk(key, into: &page) }
             pages.append(page)

@@ -52,7 +52,7 @@ struct MemberScan {
         }
     }
 
-    /// All members in Redis's order for small collections; nil if the collection takes several pages.
+    /// Returns all members in the order that Redis uses for small collections, or nil if they need several pages.
     private func singlePage(of key: inout KeyState, _ kind: Collection.Kind, size: Int) throws -> [Members.Member]? {
         if kind == .set, size <= MemberOrder.integerSetMax,
             let numbers = MemberOrder.integerSet(try key.pairs(.set).map(\.key))

@@ -72,7 +72,8 @@ enum Members {
         }
     }
 
-    /// Checks `numkeys key [key …] [LIMIT n]` of `SINTERCARD` and `ZINTERCARD`, and returns the limit.
+    /// Parses `numkeys key [key …] [LIMIT n]` of `SINTERCARD` and `ZINTERCARD`. Returns the limit, or `Int.max` if
+    /// none.
     static func cardinalityLimit(_ arguments: Arguments) throws -> Int {
         let count = try arguments.integer(1, atLeast: 1, or: "ERR numkeys should be greater than 0")
         guard count <= arguments.count - 2 else {

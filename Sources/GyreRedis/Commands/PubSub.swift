@@ -2,7 +2,7 @@ import GyreCausality
 import GyreData
 import NIOCore
 
-/// Messages between clients.
+/// The publish/subscribe commands.
 enum PubSub {
     private static let flags: Command.Flags = [.pubSub, .noScript, .anytime, .noMulti, .whileSubscribed]
 
@@ -71,11 +71,11 @@ final class Subscriber {
     /// The number of `Tracker`s that may send invalidations to this client.
     fileprivate var invalidationSources = 0
     fileprivate var reservation: Reservation
-    /// Some replies must not be preceded or interrupted by a message. These count how many such replies have begun, and
-    /// how many have been sent.
+    /// Pub/sub messages are held back while certain replies are pending, so that they cannot precede or interrupt them.
+    /// These count how many such delays have begun and ended.
     fileprivate var delaysBegun = 0
     fileprivate var delaysEnded = 0
-    /// The messages that wait, each with the value that `delaysEnded` must reach.
+    /// The messages that are held back. Each is sent once `delaysEnded` has reached its `delay`.
     fileprivate var delayed: [(message: Reply, delay: Int)] = []
     fileprivate var delayedBytes: Reservation
 
@@ -136,7 +136,7 @@ extension Client {
                 if kind == .shard { subscriber.shards += 1 }
                 self.service.subscriptions.set(self, subscription, isSubscribed: true)
             }
-            // The messages of Sentinel's channels never come from another node.
+            // Only this node publishes Sentinel messages to its clients, so peers need not acknowledge these channels.
             if !SentinelChannels.contains(name) {
                 serial = max(serial, self.service.subscriptions.serial(of: subscription))
             }
@@ -149,8 +149,8 @@ extension Client {
         return nil
     }
 
-    /// Delays the following replies and commands until the other nodes know of a subscription. A command after the
-    /// `SUBSCRIBE` may cause a client of another node to publish.
+    /// Delays the following replies and commands until the other nodes know of a subscription. Otherwise a later
+    /// command could make a client of another node publish a message that this subscriber would miss.
     private func awaitAcknowledgements(of serial: UInt64) {
         guard self.service.subscriptionExchange.isAwaited(serial: serial) else { return }
         let barrier = PendingCommand(KeyAccess(.update, []), .other, bytes: 0, of: self)

@@ -88,7 +88,7 @@ package enum SetOperation: String, CaseIterable, Sendable {
         return totals.map { Scored(member: $0.key, score: $0.value) }
     }
 
-    /// Subtracts the other inputs from the first. Each costs time in proportion to the smaller of itself and the first.
+    /// Subtracts the other inputs from the first. Each subtraction iterates only over the smaller of its two inputs.
     private static func subtract<Input: SetOperand>(_ inputs: [Input]) -> [Scored] {
         guard let first = inputs.first else { return [] }
         var excluded: Set<ByteBuffer> = []

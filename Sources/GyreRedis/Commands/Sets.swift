@@ -69,7 +69,7 @@ enum Sets {
         return .flag(true)
     }
 
-    /// The result for the keys from `first` on, in the order in which `SMEMBERS` would list it.
+    /// Applies `operation` to the keys from index `first` on, and returns the members in the order of `SMEMBERS`.
     private static func combine(from first: Int, in transaction: inout Transaction, _ operation: SetOperation) throws
         -> [ByteBuffer]
     {
@@ -79,7 +79,7 @@ enum Sets {
 
     private static func inputs(from first: Int, in transaction: inout Transaction) throws -> [StoredOperand] {
         var inputs: [StoredOperand] = []
-        // A key that is named again changes nothing, unless it is the first one of a difference.
+        // Skip repeated keys. The first key may repeat once, because subtracting a set from itself changes the result.
         var seen: Set<ObjectName> = []
         for key in first..<transaction.count where key == first || seen.insert(transaction[key].name).inserted {
             inputs.append(try StoredOperand(&transaction[key], .set))

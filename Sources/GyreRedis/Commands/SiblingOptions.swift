@@ -39,7 +39,7 @@ struct SiblingOptions {
         }
     }
 
-    /// R or W, if it is given as a number. The other forms cannot be below the majority of a strict bucket.
+    /// R or W as a number, or nil if it is a named quorum that cannot be below a majority in a strict bucket.
     var replicaCount: UInt8? {
         switch self.replicas {
         case .one: 1

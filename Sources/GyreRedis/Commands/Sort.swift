@@ -18,7 +18,7 @@ struct Sort {
     private enum Pattern {
         case element
         case nothing
-        /// Refers to a string or a hash field. The key consists of the first part, the element and the second part.
+        /// Refers to a string or a hash field. Its key is the pattern's prefix, the element and the pattern's suffix.
         case key(ByteBufferView, ByteBufferView, field: ByteBuffer?)
 
         init(_ text: ByteBuffer, isGet: Bool) {

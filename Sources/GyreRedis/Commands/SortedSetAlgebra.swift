@@ -79,7 +79,7 @@ enum SortedSetAlgebra {
         ReplyError("ERR at least 1 input key is needed for '\(arguments.name)' command")
     }
 
-    /// The resulting members in the order of their scores.
+    /// Applies `operation` to the input keys, and returns the resulting members sorted by score.
     private static func combine(_ operation: SetOperation, _ options: Options, in transaction: inout Transaction) throws
         -> [Scored]
     {

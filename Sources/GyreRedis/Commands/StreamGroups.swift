@@ -256,7 +256,7 @@ struct GroupReader {
     /// An upper bound of the size of one pending entry of this consumer.
     var pendingBytes: Int { 64 + self.group.readableBytes + self.consumer.readableBytes }
 
-    /// Returns how many more pending entries fit into the stream, leaving room for the consumer and a longer header.
+    /// Returns how many more pending entries fit into the stream. 64 KiB are kept for the consumer and the header.
     func room(in stream: StreamState) -> Int {
         max(0, (stream.bytesMax - stream.bytes - (64 << 10)) / self.pendingBytes)
     }

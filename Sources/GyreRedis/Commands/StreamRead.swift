@@ -7,8 +7,8 @@ import NIOCore
 struct StreamRead {
     static let commands = [Self.command("xread", arity: -4, .readOnly), Self.command("xreadgroup", arity: -7, .write)]
 
-    /// The maximum number of entries, including pending ones, that one command scans in streams that it names
-    /// repeatedly.
+    /// The limit on the entries, including pending ones, that one command scans because it lists a stream more than
+    /// once.
     private static let repeatedWorkMax = 100_000
 
     /// Where the reading of one stream begins.
@@ -98,7 +98,7 @@ struct StreamRead {
         for key in 0..<transaction.count {
             try self.reader?.requireGroup(of: &transaction[key], " in XREADGROUP with GROUP option")
         }
-        // The same key may be named many times, and entries must not become pending for a reply that is refused.
+        // Keep a copy for undoing, because no entry may become pending if a later stream makes the command fail.
         let before = transaction.count > 1 && self.reader != nil ? transaction : nil
         var (found, bytes): ([(Reply, Reply)], Int) = ([], 0)
         var named: Set<ObjectName> = []

@@ -45,7 +45,7 @@ enum Streams {
         guard id >= least else {
             throw ReplyError("ERR The ID specified in XADD is equal or smaller than the target stream top item")
         }
-        // The space above the ordinary collection limit is reserved for consumer groups.
+        // Entries may fill the stream only up to the collection limit. The space above it is for consumer groups.
         let bytesMax = transaction.key.collectionBytesMax
         let before = transaction.key.bytes + arguments.keptBytes > bytesMax ? transaction : nil
         try transaction.changeStream { $0.add(StreamValue.Entry(id: id, fields: arguments.from(trim.end + 1))) }
@@ -63,10 +63,10 @@ enum Streams {
     private static func automaticID(from least: EntryID, in transaction: inout Transaction) -> EntryID {
         let (now, nodeBits) = (transaction.key.now, transaction.node.rawValue & 0xFFFF_FFFF)
         guard now <= least.milliseconds else { return EntryID(milliseconds: now, sequence: nodeBits) }
-        // Java clients parse both parts of an ID as signed numbers.
+        // Keep the sequence number below 2⁶³, because Java clients parse it as a signed number.
         if least.sequence < 1 << 62 {
-            // Use a random step while the stream is ahead of the clock, because one node could then write on both sides
-            // of a network partition.
+            // Use a random step while the last ID is ahead of the clock. The node bits alone are then not unique,
+            // because this node could continue from the same ID on both sides of a network partition.
             let step = 1 + (now < least.milliseconds ? transaction.random.below(1 << 16) : 0)
             return EntryID(milliseconds: least.milliseconds, sequence: (least.sequence >> 32 + step) << 32 | nodeBits)
         }
@@ -125,7 +125,7 @@ enum Streams {
 extension Reply {
     init(_ entry: StreamValue.Entry) { self = .array([.text(entry.id.text), .bulks(entry.fields)]) }
 
-    /// An entry that may have been deleted since it was delivered.
+    /// Builds the reply for the entry `id`. Its fields are null if the entry has been deleted.
     init(_ id: EntryID, of stream: StreamState) {
         self = .array([.text(id.text), stream.fields(of: id).map(Reply.bulks) ?? .nullArray])
     }

@@ -16,7 +16,7 @@ enum Strings {
         Command(
             "set", arity: -3, [Self.stores, .blind, .headOnly], keys: .first, plain: Self.plainSet,
             refine: { arguments, flags in
-                // A comparison reveals the value as well, so it requires permission to read.
+                // `IFEQ` reveals the old value just as `GET` does, so both require permission to read.
                 let readsValue = (3..<max(3, arguments.count)).contains { index in
                     let option = arguments.keyword(index)
                     return option == "GET" || option == "IFEQ"
@@ -68,7 +68,7 @@ enum Strings {
             guard arguments[3].readableBytes > 0 else {
                 return .count(try transaction.key.stringLength())
             }
-            // Redis refuses this too, so its clients know the error.
+            // Use Redis's error for a string above its limit of 512 MiB, because clients recognize that error.
             guard offset <= 512 << 20 - arguments[3].readableBytes else {
                 throw ReplyError("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
             }
@@ -205,7 +205,7 @@ extension Transaction {
 
 /// The options of `SET`.
 private struct SetOptions {
-    /// In milliseconds since 1970.
+    /// When the key expires, in milliseconds since 1970.
     var expiry: UInt64?
     /// Whether the expiry was given with `EXAT` or `PXAT`.
     var isExpiryAbsolute = false

@@ -122,7 +122,7 @@ struct Subcommand {
         return (syntaxes + "\nHELP").split(separator: "\n").map { Subcommand(syntax: $0) }
     }
 
-    /// In lower case.
+    /// The subcommand's name in lower case.
     var name: String { self.syntax.prefix { $0 != " " }.lowercased() }
 
     /// Whether the syntax allows `count` words, including the command and the subcommand.

@@ -247,7 +247,8 @@ extension Client {
     /// Whether the client's unread replies exceed the free memory. A client that reads none of them is disconnected.
     private var isBehind: Bool { self.isConnected && self.unreadBytes > self.service.memory.left }
 
-    /// Calls `then` after other clients have been served and the client has caught up. `bytes` stay charged until then.
+    /// Calls `then` once other clients have been served and `isBehind` is false. `bytes` of memory stay reserved until
+    /// then.
     private func pause(keeping bytes: Int = 0, then: @escaping () -> Void) {
         let service = self.service
         func look() {

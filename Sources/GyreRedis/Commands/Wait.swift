@@ -48,11 +48,11 @@ struct WrittenBuckets {
     private static let countMax = 32
 
     private var buckets: [ByteBuffer] = []
-    /// The distinct values of W that commands have specified themselves.
+    /// The distinct write quorums that commands have specified with the option `W`.
     private var explicitWrites: [QuorumSize] = []
     /// The number of `WAIT` commands received.
     private(set) var waitsBegun = 0
-    /// The number of the last `WAIT` that may follow a write with an unknown outcome, or 0 if there is none.
+    /// `WAIT` commands up to this number report no copies, because a write before them has an unknown outcome.
     private var doubtedUntil = 0
 
     mutating func note(_ bucket: ByteBuffer) {
@@ -78,8 +78,8 @@ struct WrittenBuckets {
         return self.waitsBegun
     }
 
-    /// Returns the lowest W of the written buckets and the commands. If nothing was written, the selected bucket is
-    /// used.
+    /// Returns how many copies each earlier write is known to have, which is the lowest W among the written buckets and
+    /// `explicitWrites`. If nothing was written, the selected bucket is used.
     fileprivate func copies(forWait number: Int, by report: BucketReport, selected: ByteBuffer) -> Int {
         guard number > self.doubtedUntil else { return 0 }
         let sizes =

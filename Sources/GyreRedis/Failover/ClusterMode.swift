@@ -77,8 +77,8 @@ final class ClusterMode {
 
     private var localHolder: SlotHolder? { self.holders.first { $0.node == self.service.host.nodeID } }
 
-    /// This node's epoch, or 0 without slots. It changes when the node gains slots, which makes valkey-glide repeat its
-    /// scan of the node.
+    /// The configuration epoch that this node reports to cluster clients, or 0 if it has no slots. It changes when the
+    /// node gains slots, which makes valkey-glide repeat its scan of the node.
     var localEpoch: UInt64 { self.localHolder.map { $0.since &+ self.gainedInVersion } ?? 0 }
 
     /// The error to send instead of the map, or nil if clients may use the map. A node that has just started may not
@@ -109,7 +109,7 @@ final class ClusterMode {
         self.adopt(SlotMap(holders))
         guard !holders.isEmpty, !self.listeners.isEmpty, !self.isNotificationDue else { return }
         self.isNotificationDue = true
-        // The map can change while a command is being run.
+        // Defer the notification, because this may be called in the middle of a command.
         self.service.host.schedule(after: .zero) { self.notify() }
     }
 
@@ -134,8 +134,8 @@ final class ClusterMode {
         guard client.state.cluster.isOn else { return true }
         let block = (pattern.flatMap(Self.slot(ofPattern:)) ?? 0) / SlotMap.slotsPerBlock
         let isLocal = self.map.node(ofBlock: block) == self.service.host.nodeID
-        // A node whose map only lacks the listing node is still in other nodes' maps, so it must keep giving empty
-        // replies.
+        // If this node has slots and merely cannot see the listing node, it must still give empty replies for other
+        // nodes' slots, because clients with a complete map send it their listings too.
         if isLocal || self.localHolder == nil, let refusal = self.refusal { throw refusal }
         if isLocal { return true }
         self.noteReload(of: client)
@@ -165,7 +165,7 @@ final class ClusterMode {
             return
         }
         guard host.instant > refused.deadline else { return }
-        // The client's next connection is not refused, and a Sentinel client asks for a new address.
+        // After reconnecting, the client counts as knowing the current map. A Sentinel client asks for a new address.
         host.schedule(after: .zero) { client.connection?.endAfterReplies() }
     }
 

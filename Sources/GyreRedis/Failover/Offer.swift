@@ -64,8 +64,8 @@ struct Offer: Equatable {
         static let isFlushing = Flags(rawValue: 32)
     }
 
-    /// The offer for a peer that does not know cluster mode. Only the listing node appears open in it, because the peer
-    /// must not send Sentinel clients to a node whose listings are empty.
+    /// The offer as it is sent to a peer that does not support cluster mode. Every node except the listing node reports
+    /// itself as closed, so that the peer does not send Sentinel clients to a node whose listings are empty.
     var withoutClusterMode: Offer {
         Offer(
             node: self.node, standing: self.listingNode == self.node ? self.standing : .closed, address: self.address,

@@ -29,8 +29,9 @@ final class Sentinel {
     /// The longest time for which clients are still sent to a silent node.
     static var downAfter: TimeSpan { Self.beat * Int64(Self.beatsUntilDown) }
     private static let beat = TimeSpan.milliseconds(500)
-    /// After these numbers of silent beats, a peer no longer counts toward the quorum, and then counts as down. An
-    /// isolated node thus loses its quorum first, and does not redirect the clients of other nodes to itself.
+    /// A peer stops counting toward the quorum after `beatsUntilDoubt` silent beats, and counts as down after
+    /// `beatsUntilDown`. An isolated node thus loses its quorum before it considers its peers down, and does not
+    /// redirect their clients to itself.
     private static let (beatsUntilDoubt, beatsUntilDown) = (4, 6)
     /// How many beats a node must serve before it takes clients from other nodes. A node that fails at every start thus
     /// gets no clients.
@@ -73,7 +74,7 @@ final class Sentinel {
     /// Whether this node hears from enough nodes for a read quorum.
     var isInTouch: Bool {
         let host = self.service.host
-        // An isolated node detects its isolation before membership has declared the first peer dead.
+        // In a large cluster, also check `isIsolated`, which is set before membership declares any peer dead.
         return self.heardCount >= host.nodesNeeded && !(self.service.isLargeCluster && host.isIsolated)
     }
 
@@ -110,7 +111,7 @@ final class Sentinel {
         guard self.settings != nil else { return }
         if self.peers[node] == nil { self.unsynced.insert(node) }
         self.review()
-        // Ask for the peer's offer. One that arrived while the link was closed was dropped, and may not be repeated.
+        // In a large cluster, ask for the peer's offer, because any that arrived before the link opened was dropped.
         self.send(to: node, wantsReply: self.service.isLargeCluster)
     }
 
@@ -129,7 +130,7 @@ final class Sentinel {
         if offer.syncs { self.unsynced.remove(node) } else { self.unsynced.insert(node) }
         if offer.isAsked { self.isAsked = true }
         if old?.offer != offer || old?.silentBeats ?? 0 >= Self.beatsUntilDoubt { self.review() }
-        // The peer has dropped any offer that arrived before its side of the link was open.
+        // Answer a peer's first offer too, because it drops offers that arrive before its side of the link is open.
         if old == nil || wantsReply { self.send(to: node) }
     }
 
@@ -163,7 +164,7 @@ final class Sentinel {
             self.localOffer = localOffer
             self.send(to: nil)
         }
-        // A node without a quorum still sends its own clients to any other node.
+        // A node without a quorum redirects its clients to the other nodes that it last knew to be available.
         self.announce(isInTouch ? self.offers : self.announced.filter { $0.node != localOffer.node })
     }
 

@@ -24,8 +24,8 @@ package struct ChangedKeys {
     private var round: Round
     private var noted = (keys: Set<SourceKey>(), bytes: 0)
 
-    /// Starts reading a stream after `offset`, with `database` selected. A primary starts with `SELECT`, but a replica
-    /// forwards its primary's stream unchanged, so only the snapshot names the database.
+    /// Starts reading a replication stream after `offset`. `database` is the selected database that the snapshot names.
+    /// It is needed because a replica's stream, unlike a primary's, may not begin with `SELECT`.
     package init(offset: Int64, database: Int?, scope: SourceScope = SourceScope(), hasGap: Bool = false) {
         self.database = database
         self.scope = scope
@@ -75,7 +75,7 @@ package struct ChangedKeys {
             return
         }
         if name == "MOVE" || name == "COPY" {
-            // An argument that is not a number does not name a database.
+            // Treat every numeric argument as a possible destination database.
             let named = (2...5).filter { $0 < arguments.count }.compactMap { try? Int(arguments.integer($0)) }
             for database in [selected] + named where database >= 0 {
                 for key in arguments.from(1).prefix(2) { self.note(key, in: database) }

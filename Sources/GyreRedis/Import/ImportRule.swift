@@ -77,7 +77,7 @@ package struct ImportRule: Sendable {
             if let a, let b { return a.matches(b, within: self.hasVagueExpiries ? Self.clockMargin : 0) }
             return (a ?? b)?.end ?? 0 <= now + Self.clockMargin
         }
-        // Copy a new key even if it is about to expire. Once it is copied, either side may see it expire first.
+        // `isSame` equates a key that is about to expire with a missing one. Accept that only once it has been copied.
         if isSame(source, cluster), copied != nil || (source == nil) == (cluster == nil) { return .equal }
         guard let copied else {
             if isOwn || cluster == nil || (source == nil ? self.prunes : self.overwrites) { return .outdated }

@@ -1,7 +1,6 @@
-/// The keys for which the source of an import is authoritative. The absence of any other key from the source means
-/// nothing.
+/// The keys that an import covers. A key outside this scope does not count as deleted if the source lacks it.
 package struct SourceScope: Sendable {
-    /// Nil for all databases.
+    /// The only database that is imported, or nil for all databases.
     package let database: Int?
     /// Nil unless the source is a running node of a Redis Cluster.
     package let shard: ClusterShard?

@@ -99,17 +99,17 @@ package struct SourceStatus: Sendable {
     package func discontinuity(since earlier: SourceStatus) -> Discontinuity? {
         precondition(earlier.obstacle == nil)
         guard self.runID == earlier.runID else { return .restarted }
-        // Waiting for a migration to end would block it, because Valkey transfers a slot only after all replicas have
-        // acknowledged the transfer.
+        // Stop instead of waiting for the migration. Valkey transfers a slot only after all replicas have acknowledged
+        // the transfer, so a waiting import, which acts as a replica, would block it.
         guard self.obstacle != .slotsMigrating else { return .slotsChanged }
         guard self.obstacle == nil else { return nil }
         if let shard = self.shard, let before = earlier.shard, !shard.hasSameSlots(as: before) { return .slotsChanged }
-        // Outside of a cluster, a failover looks the same as a detached replica whose primary still accepts writes.
+        // Outside of a cluster, a promoted replica may merely have been detached while its old primary takes writes.
         if earlier.isReplica, !self.isReplica, !self.isClusterNode { return .promoted }
         let history = earlier.fields["master_replid"]
         let previous = self.fields["master_replid2"]
         if self.fields["master_replid"] == history || previous == history { return nil }
-        // A primary also draws a new ID, without a previous one, when it creates or frees its replication backlog.
+        // A new replication ID without a previous one is harmless on a primary: it has created or freed its backlog.
         let wasNeverReplica = !self.isReplica && !earlier.isReplica && previous?.allSatisfy { $0 == "0" } != false
         return wasNeverReplica ? nil : .dataReplaced
     }

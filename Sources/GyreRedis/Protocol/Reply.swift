@@ -221,7 +221,7 @@ extension Reply {
         case .key(let error): self.init(error)
         case .partial(let cause):
             let text = if case .error(let text) = Reply(cause) { text } else { "" }
-            // In lower case, so that a client does not take the code of the cause for the code of the reply.
+            // Show the cause's error code in lower case, so that clients do not mistake it for the reply's code.
             let code = text.prefix { $0 != " " }
             // The remark that nothing was changed applies only to the failed write, so remove it.
             let untrue = "; nothing was changed"
@@ -259,7 +259,7 @@ extension Reply {
         case .clocksDisagree:
             "UNAVAILABLE the command depends on the current time, but the nodes' clocks disagree (see 'gyre status'); "
                 + "nothing was changed"
-        // A node also reports 0 when it gave up without counting.
+        // The count of replicas reached is also 0 if the node gave up without counting, so omit it.
         case .unavailable(let needed, 0):
             "UNAVAILABLE not enough replicas are reachable (\(needed) required); see 'gyre status'"
         case .unavailable(let needed, let got):
@@ -270,7 +270,7 @@ extension Reply {
         case .tooLarge(let limit) where limit == UInt64(Siblings.siblingsMax):
             "TOOLARGE the key has \(limit) siblings; read them with GYRE.GET, "
                 + "then write one value with GYRE.PUT and the returned context"
-        // Only limits on bytes are this large. A smaller limit may count bytes or items.
+        // A limit of 1 MiB or more is always in bytes. A smaller limit may count bytes or items.
         case .tooLarge(let limit) where limit >= 1 << 20:
             "TOOLARGE the data exceeds the limit of \(limit) bytes; split it across several keys"
         case .tooLarge(let limit): "TOOLARGE the request exceeds a limit of \(limit); see docs/reference/limits.md"

@@ -4,7 +4,7 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// The value of `notify-keyspace-events`. Of two settings, the later one wins.
+/// The value of `notify-keyspace-events`. If nodes disagree, the value that was set last wins.
 struct NotificationSetting: Comparable {
     private static let all = String(KeyEvent.Class.allCases.map(\.rawValue))
 

@@ -269,7 +269,7 @@ final class SubscriptionExchange {
             let flags = (try? reader.readFixed(as: UInt8.self)).map(Flags.init(rawValue:))
         else { return }
         let peer = self.peer(node)
-        // An update that was overtaken by a later one would make an outdated state look complete.
+        // Ignore an update that arrives after a newer one, or its outdated counts would look complete.
         if process != peer.process || serial >= peer.serial {
             peer.process = process
             peer.serial = serial

@@ -62,7 +62,7 @@ final class Subscriptions {
     private(set) var digest: UInt64 = 0
     /// The matching steps that deliveries have used during the current event of the event loop.
     private var spent = (at: Instant.start, steps: 0)
-    /// The messages that exceeded the step budget of their event, and all messages after them.
+    /// The messages that wait for delivery because the step budget was used up. Later messages queue behind them.
     private var backlog = CircularBuffer<(message: ByteBuffer, channel: ByteBuffer)>()
     private var backlogBytes: Reservation
     private var isBacklogDue = false

@@ -34,7 +34,7 @@ struct RDBDecoder {
         self.init(RDBInput(body), version: Int(version))
     }
 
-    /// The type that a byte stands for.
+    /// Returns the value type that `byte` denotes in this RDB version, or nil if it is unknown.
     func type(_ byte: UInt8) -> RDBType? {
         let fork = RDBType.valkeyExpiringHash.rawValue
         return (self.version >= RDBVersion.valkey ? byte > fork : byte == fork) ? nil : RDBType(rawValue: byte)
@@ -149,7 +149,7 @@ struct RDBDecoder {
     private mutating func add(_ name: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until expiry: UInt64 = 0) throws {
         guard self.room >= 0 else { return }
         if self.members.kind == .list {
-            // Use a fixed value instead of `ListMarks`, so that two stored copies of the list merge into one.
+            // Use a constant instead of `ListMarks`, so that two imports of the same list merge without duplicates.
             self.members.push([name], isFront: false) { 0 }
             if name.readableBytes > Segment.elementBytesMax { self.bytesMax = Collection.bytesMax }
         } else if !self.members.put(name, value, until: expiry == 0 ? nil : min(expiry, UInt64(Int64.max))) {

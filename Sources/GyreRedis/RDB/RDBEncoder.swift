@@ -20,7 +20,7 @@ package struct RDBEncoder {
 
     package init(for reader: Int = RDBVersion.fieldExpiry) { self.reader = reader }
 
-    /// The file header for everything written so far. It has the same length in every version.
+    /// The file header, with the lowest version that can represent the output so far. It is always nine bytes long.
     package var header: ByteBuffer {
         let name = self.version >= RDBVersion.valkey ? "VALKEY" : "REDIS"
         return ByteBuffer(string: name + String(10_000 + self.version).suffix(9 - name.count))

@@ -20,9 +20,9 @@ package struct SourceEntry: Sendable {
     }
 
     package let key: SourceKey
-    /// Nil where the key does not exist.
+    /// The value, which is nil if the key does not exist, or the reason why it is not available.
     package let value: Result<RedisValue?, Problem>
-    /// In milliseconds since 1970.
+    /// When the key expires, in milliseconds since 1970.
     package let expiry: UInt64?
 
     /// Creates an entry with the value that `read` returns. An `Unsupported` error is stored instead of being thrown.
@@ -54,18 +54,18 @@ package struct RDBFileReader {
         case library(ByteBuffer)
     }
 
-    /// Longer key names and libraries are skipped, and read as empty.
+    /// A key name or library longer than this is skipped, and read as empty.
     private static let textBytesMax = 16 << 20
-    /// Longer properties are skipped.
+    /// A property name or value longer than this is skipped, and read as empty.
     private static let propertyBytesMax = 256
     /// A server that streams a snapshot ends it with this many hexadecimal digits, and `redis-cli --rdb -` passes them on.
     private static let endMarkBytes = 40
 
     /// What is known about the file's origin so far. It is complete at the end of the file.
     package private(set) var origin = RDBOrigin()
-    /// The databases whose collections may be large.
+    /// The databases in which collections may grow up to `CollectionLimits.large` instead of the ordinary limit.
     package var largeDatabases: Set<Int> = []
-    /// Whether the file is an export, whose collections are accepted up to the size of a record.
+    /// Whether the file comes from `gyre export`. Its collections are then accepted up to `Siblings.restoredBytesMax`.
     private var isUnlimited = false
     private var decoder: RDBDecoder
     private var version: Int { self.decoder.version }

@@ -2,7 +2,7 @@ package import NIOCore
 
 /// What an RDB file reveals about the server that wrote it.
 package struct RDBOrigin: Sendable {
-    /// The database that a replication stream is in when it continues from this snapshot.
+    /// The database that is selected at the start of the replication stream that follows this snapshot.
     package private(set) var streamDatabase: Int?
     /// Whether the file has the slot information that a node of a Redis Cluster writes.
     package private(set) var isShard = false

@@ -43,7 +43,7 @@ extension RDBDecoder {
         EntryID(milliseconds: try self.input.number(), sequence: try self.input.number())
     }
 
-    /// Subtracts one member with `bytes` of names from `room`, and returns whether there is still room.
+    /// Deducts the size of one member, whose names take `bytes`, from `room`. Returns false if the stream is too large.
     private mutating func keeps(_ bytes: Int) -> Bool {
         self.room = max(-1, self.room - 16 - bytes)
         return self.room >= 0

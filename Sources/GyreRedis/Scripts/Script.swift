@@ -13,12 +13,12 @@ package struct Script: Sendable {
         case function(ByteBuffer)
     }
 
-    /// The state that outlives one run, because an abandoned transaction may start again.
+    /// The state of an invocation that is kept when its transaction restarts and the script runs again.
     ///
     /// `@unchecked Sendable`: only the node's thread changes it, and never while a `ScriptSequence` has the script.
     final class Fate: @unchecked Sendable {
         var isKilled = false
-        /// The keys that the last run accessed, each with whether a write command accessed it.
+        /// The keys that the last run accessed. The value is true if a write command accessed the key.
         var used: [ObjectName: Bool] = [:]
         /// Whether the client tracks keys. Only then is `keyUse` filled.
         var isTracked = false

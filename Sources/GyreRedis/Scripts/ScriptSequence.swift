@@ -21,14 +21,14 @@ package final class ScriptSequence: @unchecked Sendable {
 
     /// The maximum number of scripts in one sequence.
     static let scriptsMax = 256
-    /// No script starts after this time. It is below the time after which `SCRIPT KILL` applies, so a script that can
-    /// be killed is always the last of its sequence.
+    /// A sequence starts no further script once it has run this long. `SCRIPT KILL` only stops a script that has run
+    /// longer, so a killed script is always the last of its sequence.
     private static let timeMax = TimeSpan.milliseconds(50)
     /// No script starts once replies, messages, monitor lines and the growth of keys use this much memory. Only the
     /// event loop can reserve memory for them after their script has ended.
     private static let bytesMax = 256 << 10
-    /// The maximum number of keys that the scripts may assume to be absent. They count against the transaction's limits
-    /// only when the sequence has ended.
+    /// The maximum number of undeclared keys that the scripts may treat as absent without reading them (see
+    /// `ScriptSession.assumeAbsent`). They count against the transaction's limits only when the sequence has ended.
     private static let absentKeysMax = 1_024
 
     /// The user that runs the scripts.

@@ -157,8 +157,8 @@ package final class ScriptSession: @unchecked Sendable {
         Set(names.filter { !self.transaction.contains($0) }).sorted()
     }
 
-    /// Adds missing keys to the transaction as absent, if the node has a record of none of them. This avoids waiting
-    /// for the event loop. See `Execution.mayAssumeAbsentKeys`.
+    /// Adds keys to the transaction as absent without reading them, which avoids waiting for the event loop. Returns
+    /// false and adds none if any of them may exist or the limit is reached. See `Execution.mayAssumeAbsentKeys`.
     package func assumeAbsent(_ names: [ObjectName], in world: some ScriptWorld) -> Bool {
         // Never assume that a list segment is absent, because segments are not locked or validated.
         guard self.absentKeys.count + names.count <= self.absentKeysMax,
@@ -200,7 +200,7 @@ package final class ScriptSession: @unchecked Sendable {
             try self.permit(command, arguments, on: names)
             try self.read(names, in: world)
             for name in names where self.used[name] != true { self.used[name] = command.flags.contains(.write) }
-            // As in Redis, the first write of a script without a `#!` line decides whether a full store refuses it.
+            // As in Redis, a full disk cannot stop a script without a `#!` line once it has run its first write.
             let allowsOOM = self.source.allowsOOM || self.source.writes == nil && self.hasRunWrite
             if command.flags(for: arguments).contains(.write) { self.hasRunWrite = true }
             while true {
@@ -214,7 +214,7 @@ package final class ScriptSession: @unchecked Sendable {
         case (.publish, _):
             try self.permit(command, arguments)
             return try self.publish(arguments[2], on: Channel.target(of: arguments), in: world)
-        // The writes of a script are not on any node until it has ended.
+        // No node has stored the script's writes yet, so report zero copies.
         case (_, "wait"), (_, "waitaof"):
             try self.permit(command, arguments)
             return command.name == "wait" ? .integer(0) : .array([.integer(0), .integer(0)])

@@ -13,7 +13,8 @@ final class ScriptStore {
     /// After this long, a cached script is looked up in the bucket again, because this node may have missed a `SCRIPT
     /// FLUSH`.
     private static let trustSpan = TimeSpan.seconds(1)
-    /// The TTL in milliseconds of a script that was only sent with `EVAL`. A use during the second half renews it.
+    /// The TTL in milliseconds of a script stored by `EVAL`. Using the script renews the TTL once half of it has
+    /// passed.
     private static let lifetime: UInt64 = 30 * 86_400_000
     private static let noScript = ReplyError("NOSCRIPT No matching script. Please use EVAL.")
     private static let noFunction = ReplyError("ERR Function not found")

@@ -17,7 +17,8 @@ package final class CommandStatistics {
 
     /// The maximum number of error codes that are counted separately.
     private static let errorCodesMax = 256
-    /// The lower limit for the codes of scripts, which can return any code. It leaves room for the node's own codes.
+    /// A script's error adds a new code only while fewer codes than this are known. Scripts can return any code, and
+    /// must leave room for the node's own.
     private static let scriptErrorCodesMax = 128
     private static let errorCodeBytesMax = 32
 

@@ -53,7 +53,7 @@ package struct LatencyHistogram: Sendable {
     /// The histogram with one bucket per power of two of microseconds, for export.
     package var powers: PowerHistogram {
         var powers = PowerHistogram()
-        // Latencies are truncated to whole microseconds, so those of a bucket are below its upper bound plus one.
+        // Add 1 to each upper bound, because latencies were rounded down to whole microseconds.
         for (index, count) in self.counts.enumerated() where count > 0 {
             powers.add(count: count, exponent: PowerHistogram.bucket(of: Self.upperBound(of: index) + 1), sum: 0)
         }

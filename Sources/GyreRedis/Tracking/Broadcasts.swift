@@ -6,7 +6,7 @@ import NIOCore
 ///
 /// Such a client may read a key again on any connection, so a change is announced only when every owner has it.
 final class Broadcasts {
-    /// A stored record, or an expiry if `digest` is nil.
+    /// A write to a key, identified by the digest of the new record, or an expiry if `digest` is nil.
     private struct Change: Hashable {
         let name: ObjectName
         let digest: UInt64?
@@ -69,8 +69,8 @@ final class Broadcasts {
         self.prefixCounts[prefix.readableBytes] = count > 0 ? count : nil
     }
 
-    /// Recomputes `lengths` after prefixes were only added or only removed. Comparing the counts then detects any
-    /// change.
+    /// Recomputes `lengths`. Each caller either adds or removes prefixes, never both, so the set of lengths has changed
+    /// only if its size has.
     private func updateLengths() {
         if self.lengths.count != self.prefixCounts.count { self.lengths = self.prefixCounts.keys.sorted() }
     }

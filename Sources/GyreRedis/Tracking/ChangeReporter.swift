@@ -13,7 +13,7 @@ final class ChangeReporter {
         var expiresAt: Instant
     }
 
-    /// The state of a hash whose next field expiry is scheduled.
+    /// The version of a hash, and the time, when it was last scanned for its next field expiry.
     private struct Scan {
         let version: KeyVersion
         let time: UInt64

@@ -4,7 +4,7 @@ import NIOCore
 
 /// An invalidation that a tracking client has not been sent yet.
 struct Invalidation {
-    /// Nil for all keys.
+    /// The key to invalidate, or nil to invalidate all keys.
     let name: ObjectName?
     /// In `BCAST` mode, the length of the prefix. The keys of one prefix share a message.
     var prefixLength: Int?

@@ -9,11 +9,11 @@ struct RecentChanges {
         var digests: [UInt64]
     }
 
-    /// Keys are forgotten a generation at a time, when a new generation has grown to this size.
+    /// When `current` reaches this size, it replaces `previous`, whose keys are forgotten.
     private static let generationBytesMax = 2 << 20
     private static let digestsMax = 4
 
-    /// Counts the changes.
+    /// The serial number of the latest report.
     private(set) var serial: UInt64 = 0
     private var current: [ObjectName: Entry] = [:]
     private var currentBytes = 0

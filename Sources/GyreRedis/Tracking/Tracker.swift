@@ -12,7 +12,7 @@ final class Tracker {
     private static let queueBytesMax = 4 << 20
     /// The maximum number of keys in one message.
     private static let messageKeysMax = 1_024
-    /// How long `NOLOOP` expects the announcement of the client's own write. `ownWritesMax` limits the number of keys.
+    /// How long `NOLOOP` waits for the change report of the client's own write. At most `ownWritesMax` keys wait.
     private static let ownWriteSpan = TimeSpan.seconds(1)
     private static let ownWritesMax = 1_024
     private static let channel = "__redis__:invalidate"
@@ -32,9 +32,9 @@ final class Tracker {
     /// True from the reply to `CLIENT TRACKING ON` until tracking ends.
     var isActive = false
     private(set) var isRedirectBroken = false
-    /// How often waiting invalidations were dropped.
+    /// The number of times that the queue of invalidations was discarded.
     private(set) var interruptions = 0
-    /// The user under whose rights the client has cached keys.
+    /// The client's user at the last `review`, whose rights applied when the client cached its keys.
     private var user: User
     private var queue = InvalidationQueue()
     private var queued: Reservation
@@ -180,7 +180,7 @@ final class Tracker {
 
     private func isAnswered(_ number: UInt32?) -> Bool {
         guard let number, let first = self.client?.pipeline.first else { return true }
-        // A blocked client has no other reply outstanding, and its reply will come from a later read.
+        // A blocked client will read its keys again before it replies, so it cannot return a stale value.
         if first.isBlocking, self.client?.blocked?.isLooking == false { return true }
         return Int32(truncatingIfNeeded: first.number &- number) > 0
     }

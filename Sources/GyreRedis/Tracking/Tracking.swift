@@ -41,7 +41,7 @@ final class Tracking {
     private var isSubscribed = false
     private var streams = ReportStreams()
     private var recent = RecentChanges()
-    /// The keys that `verify` is reading, each with whether another read must follow.
+    /// The keys that `verify` is reading. The value is true if the key must be read again afterwards.
     private var verifications: [ObjectName: Bool] = [:]
     private var lastWritten: Set<ObjectName> = []
     private var routingStamp: UInt64 = 0
@@ -197,8 +197,8 @@ final class Tracking {
         }
     }
 
-    /// Invalidates the keys of a local commit, because the replicas may report them only after the client has its
-    /// reply.
+    /// Invalidates the keys that a commit on this node writes. The replicas' reports of these writes could arrive after
+    /// the writing client has received its reply.
     func onCommit(_ transaction: borrowing Transaction) {
         guard self.isSubscribed else { return }
         let names = transaction.namesToWrite

@@ -101,7 +101,7 @@ final class TrackingTable {
         self.reservation.bytes = 0
     }
 
-    /// The keys that have expired. The caller removes them.
+    /// Returns the keys that have expired. The caller must remove them from the table.
     func takeExpired(at time: WallTime) -> [ObjectName] { self.expiries.takeDue(at: time.milliseconds) }
 
     /// The oldest key, if the table exceeds a limit. The caller removes it.

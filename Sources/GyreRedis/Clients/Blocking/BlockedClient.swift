@@ -255,7 +255,7 @@ final class BlockedClient: Work {
             guard self.retryAt == nil else { return self.look() }
             return self.isForever ? self.end(nil) : self.timeOut()
         }
-        // The first look may have relied on lengths that were cached for another client.
+        // Look again soon after the first look, which may have used stale lengths from `QueueLengths`.
         let span = self.hasWaited || self.sources.count <= 1 ? Self.interval : QueueLengths.trustSpan
         let next = min(max(now, self.retryAt ?? now.advanced(by: span)), self.deadline ?? .distantFuture)
         if !self.hasWaited { self.service.blocked.noteFirstWait(of: self) }
@@ -264,8 +264,8 @@ final class BlockedClient: Work {
         self.cancelTimer = self.service.host.schedule(after: next.since(now)) { [weak self] in self?.look() }
     }
 
-    /// Replies with null, which claims that the keys were empty. Each strict key must therefore have been seen empty
-    /// during this command, not only before it.
+    /// Ends the wait with a null reply, which tells the client that all keys were empty. In a strict bucket, any key
+    /// that was last seen empty before this command began is read again first.
     private func timeOut() {
         let isStrict = self.sources.count > 1 && self.service.host.usesBallots(in: self.sources[0].bucket)
         if isStrict, self.service.blocked.lengths.forgetEmpty(self.sources, lookedAtBefore: self.beganAt) {

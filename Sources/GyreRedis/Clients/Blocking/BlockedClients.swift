@@ -27,7 +27,7 @@ final class BlockedClients {
 
     private unowned let service: RedisService
     private var waiting: [ObjectName: WaitingLine] = [:]
-    /// The clients that read streams. One entry may serve all of them, so all are woken.
+    /// The clients that wait on each stream. Reading does not remove an entry, so a new entry wakes them all.
     private var readers: [ObjectName: WaitingLine] = [:]
     private var lastSerial: UInt64 = 0
     /// How many clients are blocked.
@@ -47,7 +47,7 @@ final class BlockedClients {
     /// Whether a client waits to pop from the key.
     func isAwaited(_ name: ObjectName) -> Bool { self.waiting[name] != nil }
 
-    /// How many keys have blocked clients, and how many of them have a client that fails if the key is deleted.
+    /// The `INFO` lines that count the keys with blocked clients, and those with a client blocked in `XREADGROUP`.
     var keyStats: [String] {
         let all = Set(self.waiting.keys).union(self.readers.keys).count
         let withGroups = self.readers.values.count { $0.clients.contains(where: \.readsAsGroup) }
@@ -77,7 +77,7 @@ final class BlockedClients {
         for name in client.sources { self.waiting[name]?.noteLook(of: client) }
     }
 
-    /// Removes a client, and wakes others for the elements that it has left.
+    /// Removes a client, and wakes other clients if its keys still have elements.
     func remove(_ client: BlockedClient) {
         self.count -= 1
         for name in client.streams {
@@ -120,7 +120,7 @@ final class BlockedClients {
         return end.map { .deferred(until: $0) } ?? .granted
     }
 
-    /// Wakes as many clients as the key is known to have elements.
+    /// Wakes one waiting client for each element that the key is known to have.
     func wake(_ name: ObjectName, before client: BlockedClient? = nil, sinceMax: UInt64 = .max) {
         let length = self.lengths.length(of: name)
         let clients = self.waiting[name]?.selectToWake(length, before: client, sinceMax: sinceMax) ?? []
@@ -231,7 +231,8 @@ final class BlockedClients {
         self.registrations.send(.init(since: since, watches: watches, lookedAt: lookedAt), for: name)
     }
 
-    /// Returns the keys for which a client must be told of every fill, because it is not in the owners' waiting line.
+    /// Returns the keys whose every fill must be reported to this node, because the owners do not queue the client for
+    /// them.
     private static func watchedKeys(of client: BlockedClient) -> [ObjectName] {
         client.sources.count > Self.announcedKeysMax ? client.sources : client.streams
     }
@@ -273,7 +274,7 @@ final class BlockedClients {
         let clients = (self.waiting[name]?.clients ?? []) + (self.readers[name]?.clients ?? [])
         let since = self.announced(on: name)?.since ?? 0
         let watches = clients.contains { !Self.watchedKeys(of: $0).isEmpty }
-        // A client that has not finished its first read registers by itself.
+        // A client that is still in its first read of the keys needs no registration here; it will send its own.
         guard since > 0 || watches, let lookedAt = clients.map(\.lookedAt).min() else { return }
         self.registrations.repeatAtNewOwners(
             .init(since: since, watches: watches, lookedAt: lookedAt), for: name, relinked: node)

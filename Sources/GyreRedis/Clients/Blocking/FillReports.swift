@@ -29,7 +29,7 @@ final class FillReports {
 
     init(_ service: RedisService) { self.service = service }
 
-    /// Returns false if no owner can be reached.
+    /// Reports that the key may have an element. Returns false if no owner can be reached.
     func report(_ name: ObjectName) -> Bool {
         let host = self.service.host
         let owners = host.reachableOwners(of: name)

@@ -73,7 +73,7 @@ struct RemoteWaiters {
         return nil
     }
 
-    /// The turn that the first waiter has now; nil if it has missed its turn.
+    /// Returns the first waiter's current turn, starting or renewing it if needed, or nil if it has missed its turn.
     private static func turn(following last: Turn?, version: KeyVersion, at now: Instant) -> Turn? {
         let endsAt = now.advanced(by: Self.turnSpan)
         guard let last else { return Turn(version: version, endsAt: endsAt, renewals: 0) }

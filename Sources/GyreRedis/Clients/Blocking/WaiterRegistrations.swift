@@ -16,7 +16,7 @@ final class WaiterRegistrations {
 
     /// A watch, which is a request to be notified of every fill, is renewed by the first read after this interval.
     private static let renewalInterval = BlockedClient.interval / 2
-    /// How long a watch is relied on. The owners keep it longer.
+    /// How long this node assumes that a watch is in force. This is shorter than the owners' `WaiterRegistry.lease`.
     private static let watchSpan = BlockedClient.interval * 2
     /// The maximum number of remembered keys. A registration for any other key is sent again with every read.
     private static let keysMax = 65_536

@@ -44,7 +44,7 @@ final class WaiterRegistry {
     private var entryCount = 0
     private var overflowsUntil = Instant.start
     private var turns: [UInt64: Turn] = [:]
-    /// When a key was last filled. Keys share slots, which at worst causes a needless read.
+    /// The time of the last fill, by token modulo `fillSlots`. A collision at worst causes a needless read.
     private var filledAt: [UInt64: Instant] = [:]
 
     init(_ service: RedisService) { self.service = service }
@@ -115,7 +115,7 @@ final class WaiterRegistry {
             woken.append(entry.node)
             guard !entry.isUnresponsive, host.isPrompt(entry.node) else { continue }
             guard self.turns[token]?.node != entry.node else { break }
-            // Without a deadline, nothing would wake the next node if this one failed.
+            // If no deadline can be recorded, wake the next node too, because a failure of this one would go unnoticed.
             guard self.turns.count < Self.turnsMax else { continue }
             let deadline = now.advanced(by: RemoteWaiters.turnSpan)
             self.turns[token] = Turn(name: name.copied, node: entry.node, deadline: deadline)
