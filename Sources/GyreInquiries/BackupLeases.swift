@@ -17,8 +17,9 @@ package struct BackupLeases: Sendable {
     /// Nothing is granted before this time, because leases from before a restart may have been lost.
     private var unknownUntil = Instant.start
 
-    /// The leases after a start of the node. Renewals are not stored, so each lease gets its full duration again.
-    /// - Parameter holders: the stored holders, or nil if they could not be read.
+    /// Restores the leases when the node starts. Renewals are not stored, so each lease gets its full duration again.
+    ///
+    /// - Parameter holders: the run ID for each destination, or nil if the stored leases could not be read.
     package init(holders: [String: UInt64]?, at now: Instant) {
         let expiry = now.advanced(by: Self.duration)
         if let holders {
@@ -28,7 +29,8 @@ package struct BackupLeases: Sendable {
         }
     }
 
-    /// The run that holds each lease. It must be written to disk before a grant is answered.
+    /// Maps each destination to the run that holds its lease. The node must write this to disk before it confirms a
+    /// grant.
     package var holders: [String: UInt64] { self.leases.mapValues(\.run) }
 
     /// Grants, renews or releases a lease. If a lease is refused, returns the time until it can be granted.

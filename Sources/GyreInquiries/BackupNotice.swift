@@ -22,7 +22,8 @@ package struct BackupNotice: Question, Hashable {
     package struct Answer: Codable, Hashable, Sendable {
         /// If the lease was refused: the time until the lease of the run that holds it expires, unless it is renewed.
         package var busyMilliseconds: UInt64?
-        /// Whether the node has refused to set the maximum age, because too many destinations have one.
+        /// Whether the node has refused to set the maximum age, because too many destinations already have a maximum
+        /// age.
         package var isLimitRefused = false
 
         /// An answer that refuses nothing.
@@ -42,13 +43,13 @@ package struct BackupNotice: Question, Hashable {
     package var destination: String
     /// A random number that identifies the run.
     package var run: UInt64
-    /// With `running`: also renew the lease.
+    /// Whether a `running` event also renews the lease.
     package var renewsLease = false
     /// Sets the maximum age of the destination. Nil leaves it unchanged.
     package var maxAgeMilliseconds: UInt64?
-    /// With `failed`: how long the run took.
+    /// For a `failed` event, the duration of the run.
     package var elapsedMilliseconds: UInt64?
-    /// With `failed`: the error, for the node's log.
+    /// For a `failed` event, the error message that the node logs.
     package var reason: String?
 
     /// A notice without its optional parts.
@@ -94,7 +95,7 @@ package struct BackupNotice: Question, Hashable {
             }
         }
         guard result.utf8.count > bytesMax else { return result }
-        // A character that is cut becomes up to three replacement characters of three bytes each.
+        // Leave a margin: cutting through a character can produce three replacement characters of three bytes each.
         let half = bytesMax / 2 - 12
         let head = String(decoding: result.utf8.prefix(half), as: UTF8.self)
         let tail = String(decoding: result.utf8.suffix(half), as: UTF8.self)

@@ -14,7 +14,8 @@ package struct BackupsQuestion: Question {
     }
 
     package static let topic = Inquiry.Topic.backups
-    /// The status counter that is present if the node has recorded a backup. Only such nodes need to be asked.
+    /// The name of a status counter that is present if the node has recorded a backup. Only such nodes need to be
+    /// asked.
     package static let counter = "backups_recorded"
 
     package init() {}

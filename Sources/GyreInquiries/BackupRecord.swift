@@ -6,7 +6,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
     struct Run: Codable, Hashable, Sendable {
         var id: UInt64
         var started: UInt64
-        /// The time of its last notice.
+        /// When the last `BackupNotice` of this run arrived.
         var heard: UInt64
         var isEnded: Bool
     }
@@ -14,9 +14,9 @@ package struct BackupRecord: Codable, Hashable, Sendable {
     /// The setting of `--max-age`.
     struct Limit: Codable, Hashable, Sendable {
         var milliseconds: UInt64
-        /// When the destination first got a limit. The age is counted from here until a backup succeeds.
+        /// When a maximum age was first set. Until a backup succeeds, the age is measured from this time.
         var since: UInt64
-        /// When it was last set. The later setting wins.
+        /// When the maximum age was last set. In a merge, the later setting wins.
         var changed: UInt64
     }
 
@@ -43,7 +43,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
     /// When the destination first got a maximum age.
     package var monitoredSince: UInt64 { self.limit?.since ?? 0 }
 
-    /// The time of the latest event, not counting renewals.
+    /// The time of the latest event. The periodic notices of a running backup do not count as events.
     package var updated: UInt64 {
         max(self.succeeded, self.failed, self.forgotten, self.run?.started ?? 0, self.limit?.changed ?? 0)
     }
@@ -71,7 +71,8 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         return now - min(now, start) > limit.milliseconds
     }
 
-    /// The record without the times that lie in the future, which would otherwise hide later events and overdue backups.
+    /// Returns a copy without timestamps that are too far in the future. They would hide later events and overdue
+    /// backups.
     func plausible(at now: UInt64) -> BackupRecord {
         func isFuture(_ time: UInt64) -> Bool { time - min(time, now) > Self.skewMillisecondsMax }
         var record = self
@@ -86,7 +87,8 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         return record
     }
 
-    /// The record without the time of the last renewal, which is not worth a write to the disk.
+    /// The copy that is stored on disk. It omits `Run.heard`, so that the periodic notices of a run cause no disk
+    /// writes.
     var durable: BackupRecord {
         var record = self
         if let run = self.run { record.run?.heard = run.started }
@@ -123,8 +125,8 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         self.succeeded = self.end(id, at: now)
     }
 
-    /// Records a failure, unless the run overlapped with another run. In that case it was refused, and the other run's
-    /// result counts.
+    /// Records that a run has failed. The failure is ignored if the run overlapped with another run, because it then
+    /// failed only by being refused.
     mutating func noteFailure(_ id: UInt64, elapsedMilliseconds: UInt64, at now: UInt64) {
         if self.isBusy(besides: id, at: now) { return }
         let started = now - min(now, elapsedMilliseconds)

@@ -1,6 +1,6 @@
 package import GyreMessages
 
-/// Asks a node without a cluster what it is waiting for before it founds one.
+/// Asks a node that is not yet in a cluster which conditions prevent it from forming a new cluster.
 package struct FoundingQuestion: Question {
     /// What one node waits for.
     package struct Answer: Codable, Hashable, Sendable {

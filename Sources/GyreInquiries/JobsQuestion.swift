@@ -27,8 +27,8 @@ package struct Job: Codable, Hashable, Sendable {
 
 /// Asks a node which long-running tasks it runs or participates in.
 package struct JobsQuestion: Question {
-    /// The pages that one node has executed of a request to clear a bucket. No node knows the whole operation, because
-    /// the client may send each page to any node.
+    /// One node's share of the work of clearing a bucket. No node knows the total progress, because the client may send
+    /// each `ClearRequest` page to a different node.
     package struct ClearPart: Codable, Sendable {
         /// Identifies the clear to which a part belongs.
         package struct Subject: Codable, Hashable, Sendable {
@@ -58,7 +58,7 @@ package struct JobsQuestion: Question {
         }
     }
 
-    /// What the coordinator of a repair knows in addition to its counts.
+    /// The details of a repair that its `RepairCounts` do not include. The coordinator of the repair reports them.
     package struct Repair: Codable, Sendable {
         package let bucket: String?
         package let isDry: Bool
@@ -79,7 +79,7 @@ package struct JobsQuestion: Question {
         package var shared: [Job] = []
         /// The node's parts of repairs that other nodes coordinate.
         package var repairParts: [Job] = []
-        /// The node's parts of clears, including finished ones.
+        /// The node's share of each operation that clears a bucket, including finished operations.
         package var clears: [ClearPart] = []
         package var lastBackup: NotedBackup?
         /// The repair that the question names.

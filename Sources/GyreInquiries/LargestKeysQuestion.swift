@@ -11,7 +11,7 @@ package struct LargestKeysQuestion: Question {
         package var bytes: UInt64
         /// Whether the key is a collection that has reached `nearLimitPercent` of its size limit.
         package var isNearLimit: Bool
-        /// Whether it is a collection that needs a strict bucket; nil before 0.19.0.
+        /// Whether the key is a collection so large that it needs a strict bucket. Nodes before 0.19.0 send nil.
         package var isLargeCollection: Bool?
 
         package init(bucket: [UInt8], key: [UInt8], type: String, bytes: UInt64, isNearLimit: Bool) {

@@ -32,10 +32,10 @@ package struct LinkFault: Codable, Hashable, Sendable {
     package var kind: Kind
     /// A human-readable description of the failure.
     package var reason: String
-    /// The ID of the node that answered at `address`, if that node does not have this node's cluster ID.
+    /// The ID of the node that answered at `address`, if it does not have the reporting node's cluster ID.
     package var foreignNode: UInt64?
 
-    /// Whether a process is running at the address.
+    /// Whether a process answered at the address, but the connection was rejected.
     package var isRefusal: Bool { self.kind == .certificate || self.kind == .refused }
 
     package init(node: UInt64?, address: String, kind: Kind, reason: String = "no response") {

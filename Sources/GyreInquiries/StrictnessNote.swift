@@ -1,8 +1,8 @@
 import GyreMessages
 
 extension StrictnessFigures {
-    /// The note for a cluster that has, or is about to have, more than N nodes. Commands print it and nodes log it. It is nil
-    /// if `strict-redis` would not change any Redis database.
+    /// Returns a warning that Redis databases are not strict in a cluster with more than `replicas` nodes. Commands
+    /// print it and nodes log it. Returns nil if `strict-redis` would not change any Redis database.
     package func note(replicas: Int) -> String? {
         guard self.sloppyByDefault > 0 else { return nil }
         let nodes = replicas == 1 ? "1 node" : "\(replicas) nodes"

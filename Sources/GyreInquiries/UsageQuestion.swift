@@ -21,7 +21,8 @@ package struct UsageQuestion: Question {
     package struct Answer: Codable, Sendable {
         /// The `bucketsMax` largest buckets, and one entry for all others.
         package let buckets: [Bucket]
-        /// The partitions that were counted, each with a checksum that reveals whether two owners have different keys.
+        /// Maps each counted partition to a checksum of its keys. Different checksums show that two owners have
+        /// different keys.
         package let marks: [Int: UInt64]
 
         package init(buckets: [Bucket], marks: [Int: UInt64]) { (self.buckets, self.marks) = (buckets, marks) }

@@ -87,8 +87,8 @@ extension BucketRecord: GossipedRecord {
     /// The error for records that are not sorted by name.
     package static let disorder = DecodeError.invalid(field: "bucket order")
 
-    /// Appends the name, the version and the properties. A record with a version for each property begins with an empty name,
-    /// which no bucket has.
+    /// Appends the name, the version and the properties. If `hasPropertyVersions` is true, an empty name is written
+    /// first to mark the longer layout. No real bucket has an empty name.
     package func encode(into buffer: inout ByteWriter) {
         if self.hasPropertyVersions {
             buffer.writeVarint(0)

@@ -113,7 +113,8 @@ package enum BucketChange: Hashable, Sendable {
     case timeToLive(UInt64?)
     /// Whether fallbacks may replace primaries.
     case sloppy(Bool?)
-    /// The home region. A home that is not `isMoving` takes effect immediately, as a forced move.
+    /// The home region. Unless `isMoving` is set, the new home takes effect at once, without waiting for the last
+    /// writes of the old home.
     case home(BucketHome?)
 
     /// The maximum number of changes in one request.

@@ -26,8 +26,8 @@ package struct BucketRecord: Hashable, Sendable {
     /// One version for each `BucketProperties.Key`, in the order of the keys.
     private(set) var versions: [BucketVersion]
 
-    /// The hard limit on records in a table or a message. Adding a record is subject to a lower limit, which merges may
-    /// exceed.
+    /// The hard limit on records in a table or a message. Requests to add a record are refused at a lower limit, but
+    /// merging the tables of two nodes can exceed that lower limit.
     package static let countMax = 4_096
 
     /// A record in which all properties, whether set or not, have the same version.
@@ -54,15 +54,15 @@ package struct BucketRecord: Hashable, Sendable {
         BucketRecord(name: self.name, properties: self.properties, version: self.version)
     }
 
-    /// The record for backups, and for clients that do not support regions.
+    /// A copy without the `home` property, for backups and for clients that do not support regions.
     package var withoutHome: BucketRecord {
         var record = self
         record.properties.home = nil
         return record
     }
 
-    /// The record after a change. A property whose value stays the same keeps its version, so repeating a setting cannot undo a
-    /// concurrent change of it.
+    /// Returns the record with the new `properties`. Only properties whose value changes get the new `version`, so
+    /// setting a property to its current value cannot undo a concurrent change.
     package func changed(to properties: BucketProperties, version: BucketVersion) -> BucketRecord {
         var record = self
         record.properties = properties
@@ -83,8 +83,8 @@ package struct BucketRecord: Hashable, Sendable {
         return record
     }
 
-    /// Whether `other` has the later version of a property. One version can have two values if a disk has lost synced
-    /// data. The greater encoding then wins, so that all nodes agree.
+    /// Whether `other` has the later version of a property. If a disk has lost synced data, equal versions can have
+    /// different values. The value whose encoding sorts last then wins, so that all nodes agree.
     private func loses(_ key: BucketProperties.Key, to other: BucketRecord) -> Bool {
         let version = self.versions[key.rawValue]
         let otherVersion = other.versions[key.rawValue]
@@ -120,7 +120,7 @@ extension BucketProperties {
         }
     }
 
-    /// One property, with all others unset.
+    /// Returns a copy in which every property except `key` is unset.
     fileprivate func only(_ key: Key) -> BucketProperties {
         var properties = BucketProperties()
         properties.copy(key, from: self)

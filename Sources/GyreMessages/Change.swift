@@ -31,7 +31,7 @@ package struct Change: Hashable, Sendable {
             ?? (put.metadata.increment != nil ? .incremented : .set(hasTTL: put.hasTimeToLive))
     }
 
-    /// A change that came from another region, with the latest version of its record.
+    /// Describes a write that came from another region. `version` is the latest version of the key, if there is one.
     package init(received version: Version?, of name: ObjectName) {
         (self.id, self.name) = (RequestID(client: 0, sequence: 0), name)
         guard let version, !version.isEnded else {

@@ -105,7 +105,7 @@ package struct ClearWalk: Sendable {
 }
 
 extension ClearRequest {
-    /// The number of token groups in the range.
+    /// The number of `ListPosition`s in the range.
     fileprivate var size: UInt64 {
         let end = self.end?.rawValue ?? ListPosition.count
         return end - min(end, self.from.rawValue)

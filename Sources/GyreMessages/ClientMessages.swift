@@ -50,8 +50,8 @@ package struct StatusReport: Hashable, Sendable {
     /// Whether `keys`, `diskBytes` and `hints` are known.
     package var hasDiskFigures: Bool { !self.counters.contains { $0.name == Self.figuresMissing } }
 
-    /// The prefix of a counter whose name ends with the cluster ID and whose value is 1. The ID is in the name because
-    /// counters become JSON numbers, which many readers cannot hold at 64 bits.
+    /// The prefix of a counter whose name ends with the cluster ID and whose value is 1. The ID is not the counter's
+    /// value, because counters become JSON numbers, and many JSON parsers round 64-bit integers.
     package static let clusterIDPrefix = "cluster_id_"
     /// The counter that is 1 while another process uses the answering node's identity, and for one minute afterwards.
     package static let identityInUse = "identity_in_use_elsewhere"
@@ -99,10 +99,11 @@ package struct StatusReport: Hashable, Sendable {
     package static let shedsClients = "sheds_clients"
     /// The counter that holds the number of nodes that the default read and write quorums require.
     package static let quorumNodes = "quorum_nodes"
-    /// The counter of partitions in which the node reaches no majority of the owners. It is absent without strict buckets.
+    /// The counter of partitions for which the node cannot reach a majority of the owners. It is absent if no bucket is
+    /// strict.
     package static let partitionsWithoutMajority = "partitions_without_majority"
     /// The counter that holds the number of entries in the longest causal context that the node has recently written.
-    /// It is absent below 512.
+    /// It is omitted if that number is below 512.
     package static let longContextEntries = "long_context_entries"
     /// The counter that holds the token of the key with that longest context. The key is not named, because not every
     /// user who sees the status may see key names.
@@ -114,7 +115,7 @@ package struct StatusReport: Hashable, Sendable {
     /// The prefix of a counter whose name ends with a transaction ID, `_` and a node ID. It holds how many milliseconds
     /// the transaction has waited for that node, which is one of its `Parties.deciders`.
     package static let transactionWaits = "transaction_waits_"
-    /// The counter that is 1 while transactions are not atomic because of a member's program or disk format.
+    /// The counter that is 1 while transactions are not atomic, because a member's software or disk format is too old.
     package static let transactionsOff = "transactions_off"
 
     /// The hints that are stored for one node.
@@ -124,7 +125,7 @@ package struct StatusReport: Hashable, Sendable {
         package var count: UInt64
         /// Bytes of keys and records.
         package var bytes: UInt64
-        /// The age of the oldest hint in milliseconds. The target is not missing any older write.
+        /// The age of the oldest hint in milliseconds. It shows how far the target lags on hinted writes.
         package var ageMilliseconds: UInt64
 
         package init(target: NodeID, count: UInt64, bytes: UInt64, ageMilliseconds: UInt64) {
@@ -187,7 +188,7 @@ package struct LocationReport: Hashable, Sendable {
 package enum ClientResponse: Hashable, Sendable {
     /// A put or delete is durable on `acks` distinct nodes, at least `needed`.
     case stored(context: VersionVector, acks: UInt8, needed: UInt8)
-    /// Canonical `Siblings` bytes with at least one version that has not expired.
+    /// The key has a value. `record` is an encoded `Siblings` with at least one version that has not expired.
     case found(record: ByteBuffer)
     /// The key has no live value. The context covers the deleted versions.
     case notFound(context: VersionVector)
@@ -200,7 +201,8 @@ package enum ClientResponse: Hashable, Sendable {
     /// The answer to `repair` and `repairCounts`. `isOver` is true if the repair has ended. `silent` lists the
     /// participating nodes that cannot be reached.
     indirect case repairing(RepairCounts, isOver: Bool, silent: [NodeID])
-    /// The answer to `bucketList`, `bucketShow` (one bucket) and `bucketSet` (the one bucket, as it is durable now).
+    /// The answer to `bucketList`, `bucketShow` and `bucketSet`. After `bucketSet`, it shows the bucket as stored on
+    /// disk.
     indirect case buckets(BucketReport)
     /// The answer to `ring`.
     indirect case ring(RingReport)
@@ -225,7 +227,8 @@ package enum ClientResponse: Hashable, Sendable {
 }
 
 extension ClientResponse {
-    /// Whether an append to a journal had no effect, and a put of the whole value could still succeed.
+    /// Whether this response rejects an append to a journal in a way that lets the caller fall back to a put of the
+    /// whole value. The append had no effect.
     package var refusesAppending: Bool {
         switch self {
         case .failed(.unavailable), .failed(.clocksDisagree): true

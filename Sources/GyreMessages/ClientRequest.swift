@@ -29,7 +29,7 @@ package enum QuorumSize: Hashable, Sendable {
     case all
     /// The given number of replicas, from 1 to N. Nodes refuse other numbers.
     case count(UInt8)
-    /// For PR and PW only: as many as R or W, so that no fallback counts.
+    /// Valid only for PR and PW. It sets PR to R, or PW to W, so that no fallback node counts towards the quorum.
     case matching
 }
 
@@ -48,8 +48,9 @@ package struct PutRequest: Hashable, Sendable {
     package var timeToLiveMilliseconds: UInt64?
     /// Whether the put fails if the object already has a value.
     package var ifAbsent: Bool
-    /// Whether the put fails with `exists` unless a locked read finds a value whose writes are all covered by the given
-    /// context. The node that takes the lock clears this flag. Since `FormatVersion.openPromises`.
+    /// Whether the put is conditional. The key is read under its lock, and the put fails with `exists` unless the key
+    /// has a value and `seen` covers all of its writes. The node that takes the lock clears this flag. Since
+    /// `FormatVersion.openPromises`.
     package var ifUnchanged = false
     /// See `WriteRequest.isDelegable`.
     package var isDelegable = false
@@ -57,8 +58,8 @@ package struct PutRequest: Hashable, Sendable {
     package var writes: QuorumSize
     /// PW: how many of the W replicas must be primaries. `standard` means the bucket's PW, or else none.
     package var primaryWrites: QuorumSize
-    /// The timestamp of the version, if a node has first read the object for its client; nil to let the coordinator
-    /// choose it.
+    /// The timestamp of the new version. A node sets it if it has read the object before writing it for a client. If it
+    /// is nil, the coordinator chooses the timestamp.
     package var time: HybridTime?
     /// Whether the put restores data that a cluster stored before. Merges can grow a key beyond the limits for clients,
     /// so only `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it. Sent from
@@ -128,8 +129,8 @@ package struct GetRequest: Hashable, Sendable {
     package var lock: RequestID?
     /// Whether to wait if another request has the lock. Otherwise the get fails with `exists`. Never sent on the wire.
     package var waitsForLock = true
-    /// The part of a journal that the reader already has. The response contains the rest, or the whole journal. Nil if
-    /// the reader does not support journals.
+    /// The position up to which the reader already has the key's journal. The response contains the entries after it,
+    /// or the whole journal. Nil if the reader does not support journals.
     package var journal: JournalMark?
     /// Whether the answer is the record as it is stored, with its ballots and expired versions. Never on the wire.
     package var isRaw = false
@@ -137,8 +138,8 @@ package struct GetRequest: Hashable, Sendable {
     /// is a promised ballot above the stored one. A caller that writes nothing must check whether a promise is still
     /// open. Never on the wire.
     package var expectsWrite = false
-    /// Whether the reader knows that the journal has expiring fields, which the node cannot see in a tail. Sent from
-    /// `FormatVersion.openPromises` on.
+    /// Whether the reader knows that the journal has hash fields with a TTL. The node cannot detect this itself if it
+    /// reads only the journal's tail. Sent from `FormatVersion.openPromises` on.
     package var hasExpiringFields = false
 
     /// A get with the cluster's default quorum.
@@ -189,8 +190,8 @@ package indirect enum WriteRequest: Hashable, Sendable {
         @inline(never) get { if case .put(let put) = self { put.proposal } else { nil } }
     }
 
-    /// Whether the owner that receives this forwarded write may pass it on once, to avoid adding its own entry to a
-    /// long causal context. Since `FormatVersion.openPromises`.
+    /// Whether the owner that receives this forwarded write may forward it once more. The owner does so to avoid adding
+    /// its own entry to a causal context that is already long. Since `FormatVersion.openPromises`.
     package var isDelegable: Bool {
         switch self {
         case .put(let put): put.isDelegable
@@ -243,8 +244,9 @@ package enum AdminRequest: Hashable, Sendable {
     case ring(RingRequest)
     /// Queries this node's replica of a partition with an anti-entropy question. Only read-only questions are allowed.
     case compare(partition: UInt32, ExchangeQuestion)
-    /// Returns a `Moment` that covers everything written in the cluster so far. Nodes send it to each other with
-    /// `after`. The receiver then answers only for itself, and gives its future writes later timestamps.
+    /// Returns a `Moment` that covers everything written in the cluster so far. Only nodes set `after`, when they ask
+    /// each other. The receiver then answers only for itself, and gives its future writes timestamps later than
+    /// `after`.
     case moment(after: HybridTime?)
     /// Delete a page of the keys that a bucket had at a moment.
     case clear(ClearRequest)
@@ -265,7 +267,7 @@ package enum AdminRequest: Hashable, Sendable {
     indirect case relay(NodeID, AdminRequest)
 }
 
-/// Anything a client can ask of a node. Boxed, so that a request moves between modules as one word.
+/// Anything a client can ask of a node. The payloads are boxed, so that passing a request copies only one pointer.
 package enum ClientRequest: Hashable, Sendable {
     /// Change an object.
     case write(WriteRequest)

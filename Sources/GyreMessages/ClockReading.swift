@@ -5,7 +5,7 @@ package import GyreBase
 package struct ClockReading: Hashable, Sendable {
     /// The node that has the clock.
     package let node: NodeID
-    /// What the clock shows now, if it has not been set since it was last read.
+    /// The estimated current time on that clock, assuming that it has not been adjusted since it was last read.
     package let wall: WallTime
     /// How long ago that node last reported its clock.
     package let ageMilliseconds: UInt64
@@ -17,7 +17,8 @@ package struct ClockReading: Hashable, Sendable {
     }
 }
 
-/// A round trip that distinguishes a clock that has gone back from a report that was delayed.
+/// Asks a node for its current time. The answer shows whether its clock has gone back, or an earlier report was only
+/// delayed.
 package enum ClockProbe: Hashable, Sendable {
     case question
     /// The sender's wall clock, and its readings of the other members' clocks.

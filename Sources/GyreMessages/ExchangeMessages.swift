@@ -35,7 +35,7 @@ package enum ExchangeQuestion: Hashable, Sendable {
 
     /// Asks whether the receiver's Merkle tree has this root hash.
     case root(UInt64)
-    /// Like `root`, but answered only after the current locks of strict keys have ended. Since
+    /// Like `root`, but the receiver first waits for its current locks and operations on strict keys to end. Since
     /// `FormatVersion.openPromises`.
     case gatedRoot(UInt64)
     /// Requests the leaves below the inner nodes whose bits are set in `mask`.
@@ -47,7 +47,8 @@ package enum ExchangeQuestion: Hashable, Sendable {
     case records([ObjectName])
     /// Asks the receiver to merge these records and to answer when they are durable.
     case merge([NamedRecord])
-    /// Asks the receiver to rebuild this leaf, because its hash differs although its objects are equal. Not answered.
+    /// Asks the receiver to recompute this Merkle leaf, because both nodes have the same objects in it but different
+    /// hashes. Not answered.
     case suspect(leaf: UInt16)
     /// Like `keys`, but requests whole records, because the sender has almost nothing in the range.
     case objects(first: Token, last: Token, after: ObjectName?)
@@ -172,7 +173,7 @@ package struct Inspection: Hashable, Sendable {
     package var isCorrupt: Bool
     /// The owners for which this node stores hints about the object.
     package var hintsFor: [NodeID]
-    /// The sum of the object's leaf in the Merkle tree; nil when the tree is not built.
+    /// The hash of the Merkle leaf that contains the object; nil if the tree is not built.
     package var leaf: UInt64?
 
     package init() {

@@ -19,9 +19,10 @@ package enum Failure: Error, Hashable, Sendable {
     case notMember
     /// The user lacks permission. The reason is human-readable.
     case denied(String)
-    /// The disks of all reachable owners are full, except for their reserve. Nothing was changed.
+    /// The disks of all reachable owners are full, apart from their reserved space. Nothing was changed.
     case diskFull
-    /// The result depends on the time, and the node cannot tell which of the clocks that it reaches is right. Nothing was changed.
+    /// The result depends on the current time, and the clocks of the reachable nodes differ too much to determine it.
+    /// Nothing was changed.
     case clocksDisagree
     /// The bucket can be written only in its home region, which is not this one. `bucket` is its printable name, which
     /// an older node omits.
@@ -58,16 +59,17 @@ extension Failure {
         if case .unknown = self { true } else { self == .timeout }
     }
 
-    /// Whether another request got in the way, so that the operation should release its locks and start again.
+    /// Whether the operation conflicted with another request, so that it should release its locks and start again.
     ///
-    /// This includes `exists`, because `lockBusy` and `conflict` arrive as `exists` when another node has answered.
+    /// This includes `exists`, because `lockBusy` and `conflict` are encoded as `exists` on the wire.
     package var isRetryableConflict: Bool { self == .lockBusy || self == .conflict || self == .exists }
 }
 
 extension Failure {
-    /// The cause in one clause, for a message that a node composes itself.
+    /// The cause as one clause, for use inside a longer error message.
     ///
-    /// This is not `description`, because the simulator's trace hashes and scenario files use the names of the cases.
+    /// It is not named `description`, because trace hashes and scenario files of the simulator depend on the default
+    /// description, which is the name of the case.
     package var explanation: String {
         switch self {
         case .unavailable(let needed, let got): "only \(got) of \(needed) required replicas could be reached"

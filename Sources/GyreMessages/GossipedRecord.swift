@@ -7,8 +7,8 @@ package protocol GossipedRecord: Hashable, Sendable {
     /// The key that identifies and orders the records of one table.
     associatedtype Name: Hashable, Comparable, Sendable
 
-    /// The hard limit on records in a table or a message. Adding a record is subject to a lower limit, which merges may
-    /// exceed.
+    /// The hard limit on records in a table or a message. Requests to add a record are refused at a lower limit, but
+    /// merging the tables of two nodes can exceed that lower limit.
     static var countMax: Int { get }
     /// The minimum size of an encoded record.
     static var encodedBytesMin: Int { get }
@@ -57,7 +57,7 @@ extension GossipedRecord {
 package enum GossipMessage<Record: GossipedRecord>: Hashable, Sendable {
     /// The hash of the sender's table. If the receiver's hash differs, it answers with its whole table.
     case digest(UInt64)
-    /// Records to merge. With `wantsRest`, they are the sender's whole table, and the receiver answers with its own if
-    /// that differs.
+    /// Records to merge. If `wantsRest` is true, they are the sender's whole table, and a receiver with a different
+    /// table sends its table back.
     case records([Record], wantsRest: Bool)
 }

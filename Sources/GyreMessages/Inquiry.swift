@@ -41,11 +41,12 @@ package struct Inquiry: Hashable, Sendable {
 
         /// The links to other regions.
         package static let regions = Self(rawValue: 22)
-        /// A `RegionChange`. `Node` itself answers this topic, `regionBarrier` and `changes`, and does not use JSON.
+        /// Link or remove a region. The body is a `RegionChange`. `Node` itself answers this topic, `regionBarrier` and
+        /// `changes`, and none of them uses JSON.
         package static let changeRegions = Self(rawValue: 23)
-        /// `ClientRequest.regionBarrier`.
+        /// The topic of `ClientRequest.regionBarrier`, which waits until all regions have received each other's writes.
         package static let regionBarrier = Self(rawValue: 24)
-        /// A `FeedRequest`.
+        /// A page of the change feed. The body is a `FeedRequest`.
         package static let changes = Self(rawValue: 25)
         /// Turn `strict-redis` on for the cluster. `Node` itself answers this topic and `strictRedisOff`, with an empty
         /// body.

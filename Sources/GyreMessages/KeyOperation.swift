@@ -21,8 +21,8 @@ package struct CollectionChange: Hashable, Sendable {
     /// The type that the key must have if it exists; nil accepts every type that the edits fit.
     package var kind: Collection.Kind?
     package var edits: [MemberEdit]
-    /// Limits removals from a set, a hash or a sorted set to members whose writes this context covers; nil for no
-    /// limit.
+    /// If set, a removal from a set, a hash or a sorted set affects only members whose writes this causal context
+    /// covers.
     package var seen: VersionVector?
     /// Whether the reply lists the members after the change.
     package var returnsMembers: Bool
@@ -39,7 +39,7 @@ package struct CollectionChange: Hashable, Sendable {
 
 /// One step of a `CollectionChange`.
 package enum MemberEdit: Hashable, Sendable {
-    /// The size that an edit adds to its name and value when it is counted against limits.
+    /// The fixed number of bytes that each edit counts against size limits, in addition to its name and value.
     package static let overheadBytes = 16
 
     /// Adds a member to a set.
@@ -81,7 +81,7 @@ package enum MemberEdit: Hashable, Sendable {
 
 /// A `KeyOperation` with its key and the quorums of its read and its write.
 ///
-/// A node does not recognize a request that it receives twice. A client may send it again only after a reply which says that
+/// Nodes do not detect duplicates of this request. A client may therefore retry it only after a reply which says that
 /// nothing was changed.
 package struct KeyOperationRequest: Hashable, Sendable {
     package var name: ObjectName
@@ -111,7 +111,7 @@ package struct KeyOperationRequest: Hashable, Sendable {
         return change.edits.reduce(0) { $0 + $1.bytes }
     }
 
-    /// Whether its reply lists members, and so may be large.
+    /// Whether the reply lists the members of the collection, in which case it can be as large as the collection.
     package var returnsMembers: Bool {
         if case .change(let change) = self.operation { change.returnsMembers } else { false }
     }

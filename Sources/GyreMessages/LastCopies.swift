@@ -13,20 +13,20 @@ package struct LastCopies: Hashable, Sendable {
     /// The names of the other owners of these partitions that are down. They may still have some of the data.
     private let down: [String]
 
-    /// Finds the partitions that are lost with `gone`. Returns nil if each has a complete copy on another running
-    /// owner.
+    /// Finds the partitions that would be lost if the nodes in `gone` were removed. Returns nil if every partition has
+    /// a complete copy on another running owner.
     ///
-    /// - Parameters:
-    ///   - base: the current owners.
-    ///   - next: the owners after the change in `state`. A future owner counts once it has reported that it has fetched
-    ///     its partitions.
+    /// - Parameter base: the current owners.
+    /// - Parameter next: the owners after the change in `state`. A future owner counts once it has reported that it has
+    ///   fetched its partitions.
     package init?(
         of gone: [NodeID], base: Ring, next: Ring?, state: RingState, members: [MemberRecord], isUp: (NodeID) -> Bool
     ) {
         let replicas = ReplicaHolders(base: base, next: next, state: state, members: members)
         // A replacement node that is still rebuilding does not yet have the data of the node that it replaces.
         let places = gone + gone.map { replicas.acting(for: $0) }.filter { replicas.isRebuilding($0) }
-        // A removed owner may never have copied a partition from the leaving node that it displaced.
+        // A leaving node may still have the only copy of a partition, if the new owner was removed before it fetched
+        // it.
         let leavers = members.filter { $0.state == .leaving && gone.contains($0.node) }.map(\.node)
         let removed = Set(members.filter { $0.state == .removed }.map(\.node))
         var partitions = 0

@@ -85,8 +85,8 @@ package struct ListedNames: Hashable, Sendable {
 package enum ListScope: Hashable, Sendable {
     /// All objects, including deleted ones. This is the only scope before protocol version 4.
     case held
-    /// All live objects. Deleted objects may be omitted, so the coordinator must ask again about keys that only other
-    /// owners report.
+    /// All live objects. An owner may omit a key because it was deleted. If only some owners report a key, the
+    /// coordinator must therefore ask the others about it again.
     case living
     /// All objects in these groups of tokens, including deleted ones. The groups are in ascending order.
     case groups([ListPosition])

@@ -36,7 +36,7 @@ package enum RecordRole: UInt8, Hashable, Sendable {
     case proposal = 1
     /// Like `proposal`, but only while the replica still holds the lock under which it promised that ballot.
     case confirmation = 2
-    /// Like `confirmation`, for versions that all owners that granted the lock already store. Since
+    /// Like `confirmation`, but the versions are not new: every owner that granted the lock already stores them. Since
     /// `FormatVersion.openPromises`.
     case reaffirmation = 3
 }
@@ -93,11 +93,12 @@ package enum PeerMessage: Hashable, Sendable {
     indirect case region(RegionMessage)
     /// Gossip and probes.
     case membership(MembershipMessage)
-    /// Keep this canonical record for `target`, which cannot be reached, and say when it is durable; answered by `replicated`.
+    /// Store this record as a hint for `target`, which is unreachable. Answered by `replicated` once the hint is
+    /// durable.
     case hint(tag: UInt64, target: NodeID, name: ObjectName, record: ByteBuffer)
     /// Read the hint for an object that is stored for `target`. Answered by `fetched`.
     case fetchHint(tag: UInt64, target: NodeID, name: ObjectName, whole: Bool)
-    /// A question of an exchange about one partition; `step` counts the questions of the exchange.
+    /// One request of an anti-entropy exchange for a partition. `step` is its sequence number within the exchange.
     indirect case exchange(tag: UInt64, step: UInt32, partition: UInt32, ExchangeQuestion)
     /// The answer to the question number `step`.
     indirect case exchanged(tag: UInt64, step: UInt32, ExchangeAnswer)
@@ -123,15 +124,16 @@ package enum PeerMessage: Hashable, Sendable {
     indirect case listed(tag: UInt64, ListAnswer)
     /// A message about an attempt at a consistent cut. The coordinator numbers the attempts.
     indirect case cut(attempt: UInt64, CutMessage)
-    /// A message with a `tracedTag` that is sent for a traced request. `traced` messages are never nested.
+    /// Wraps a message with the trace context of the client request that caused it. The inner message must have a
+    /// `tracedTag`, so wrappers are never nested.
     indirect case traced(TraceContext, PeerMessage)
 
     /// A message with this many bytes of records or values is *long*. It travels over a connection of its own, so it may
     /// overtake earlier messages (docs/internals/wire.md#long-frames).
     package static let longBytes = 4 << 20
 
-    /// The tag of a message that can carry a trace to other nodes; nil unless it is a request of a put, a get or a
-    /// forward.
+    /// The tag of this message if it can be wrapped in `traced`, or else nil. Only the requests that replicate, fetch
+    /// or forward a client operation can be traced.
     package var tracedTag: UInt64? {
         switch self {
         case .replicate(let tag, _, _, _, _), .fetch(let tag, _, _), .forward(let tag, _, _), .hint(let tag, _, _, _),
@@ -161,15 +163,16 @@ package enum LockMessage: Hashable, Sendable {
     case renew(tag: UInt64, round: UInt32, name: ObjectName)
     /// The lock has been held without interruption, and is extended for another lease.
     case renewed(tag: UInt64, round: UInt32)
-    /// Read a strict key under its lock, and promise a ballot. Answered by `fetched` or `outbid`, or like
-    /// `acquireAndRead`.
+    /// Read a strict key under its lock, and promise a ballot. Answered by `fetched` or `outbid`, or by `refused` or
+    /// `waits` if the lock is not available.
     case promise(PromiseRequest)
     /// The ballot was too low; `counter` is the sender's ballot counter. With tag 0, the message only reports the counter.
     case outbid(tag: UInt64, counter: UInt64)
-    /// Like `release`, but also ends the promise. The lock holder sends it if it has no undecided proposal.
+    /// Like `release`, but also cancels the ballot that was promised under the lock. The lock holder sends it if it has
+    /// no undecided proposal.
     case withdraw(tag: UInt64, name: ObjectName)
-    /// Tells a node that is fetching a partition that every new ballot must have a higher number than this. Not
-    /// answered.
+    /// Gives a lower bound for ballots to a node that is fetching a partition. Every new ballot must have a higher
+    /// number. Not answered.
     case floor(UInt64)
 }
 
@@ -199,7 +202,8 @@ package struct PromiseRequest: Hashable, Sendable {
     package let grant: Grant
     /// What the answer contains.
     package let depth: Depth
-    /// Whether the promise outlives the lock. A transaction needs no such promise, because it commits only under its locks.
+    /// Whether the promise stays in force after the lock ends. Transactions do not need this, because they commit only
+    /// while they hold their locks.
     package var isFirm: Bool
 
     package init(tag: UInt64, name: ObjectName, ballot: WriteBallot, grant: Grant, depth: Depth, isFirm: Bool) {
@@ -241,8 +245,8 @@ package struct Hello: Hashable, Sendable {
 package enum HelloReply: Hashable, Sendable {
     /// The connection is open.
     case welcome(protocolVersion: UInt16, cluster: String, node: NodeID)
-    /// Like `welcome`, from a node with a region to a peer that supports `FormatVersion.regions`. A peer of another
-    /// region then closes the connection.
+    /// Like `welcome`, but also names the sender's region, so that a peer of a different region can close the
+    /// connection. It is sent if the node has a region and the peer supports `FormatVersion.regions`.
     case welcomeInRegion(protocolVersion: UInt16, cluster: String, node: NodeID, region: String)
     /// Like `welcome`, with the fields that `FormatVersion.clusterIdentity` added.
     case welcomeWithID(Welcome)

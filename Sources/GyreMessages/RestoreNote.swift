@@ -12,8 +12,8 @@ package struct RestoreNote: Hashable, Sendable {
     /// "GYRN", then the version of the format.
     private static let magic: UInt32 = 0x4759_524E
     private static let version: UInt8 = 1
-    /// The size at which a page of notes is closed. Even with the longest possible name appended, the page remains a
-    /// small value.
+    /// No further note is added to a page once it has this size. The size is chosen so that a page stays a small value
+    /// even if its last note has the longest possible name.
     private static let pageBytes = 11 << 10
     private static let bucket = RestoreNoteKeys.bucket
     private static let keyStart = RestoreNoteKeys.prefix
@@ -23,8 +23,8 @@ package struct RestoreNote: Hashable, Sendable {
     package var name: ObjectName
     /// A hash of the timestamp and the value of the version.
     package var fingerprint: UInt64
-    /// A node of the cluster that was backed up. Later backups of that cluster also name this node, even after its
-    /// removal.
+    /// The ID of one node of the cluster that was backed up, which identifies that cluster. Later backups of the
+    /// cluster also list this node, even after its removal.
     package var source: NodeID
     /// When the backup began.
     package var beganMilliseconds: UInt64

@@ -6,8 +6,8 @@ package import NIOCore
 package enum RingMessage: Hashable, Sendable {
     /// The hash of the sender's ring state. A receiver whose state differs answers with its own.
     case digest(UInt64)
-    /// The ring state that the sender has on disk. With `wantsRest`, a receiver that knows more answers with its own
-    /// state.
+    /// The ring state that the sender has on disk. If `wantsRest` is true, a receiver with newer information sends its
+    /// state back.
     case state(RingState, wantsRest: Bool)
 
     /// The oldest format that can represent this message.

@@ -5,7 +5,7 @@ package import GyreRing
 package enum RingRequest: Hashable, Sendable {
     /// Returns the report without changing anything.
     case report
-    /// Lets a node join that was started in the waiting state.
+    /// Admits a node that was started with the instruction to wait for `gyre join`.
     case join(NodeID)
     /// Makes the node hand over its data and leave. With `isForced`, it leaves even if fewer than N owners remain.
     case leave(NodeID, isForced: Bool)
@@ -99,7 +99,7 @@ extension RingRequest {
         static let replicas: UInt8 = 6
     }
 
-    /// Appends the kind, then nodes and a flag, or N.
+    /// Appends the kind, followed by the fields listed above.
     package func encode(into buffer: inout ByteWriter) {
         switch self {
         case .report: buffer.writeInteger(Kind.report)

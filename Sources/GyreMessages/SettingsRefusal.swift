@@ -41,7 +41,7 @@ package struct SettingsRefusal: Hashable, Sendable {
         self.reason = Self.beginning + difference
     }
 
-    /// The node at `address` belongs to another region.
+    /// Creates a refusal for a peer in the region `yours`, because the node at `address` is in a different `region`.
     package init(address: PeerAddress, region: String, yours: String) {
         self.reason =
             Self.beginning
@@ -49,7 +49,8 @@ package struct SettingsRefusal: Hashable, Sendable {
             + "a seed must be in the same region"
     }
 
-    /// The refusing node has records in the format `needed`, which its peer cannot read.
+    /// Creates a refusal for a peer that supports only the format `yours`, although this node stores records in the
+    /// newer format `needed`.
     package init(needed: FormatVersion, yours: FormatVersion) {
         self.reason =
             Self.beginning

@@ -29,8 +29,8 @@ package enum TombstoneMessage: Hashable, Sendable {
     case listed(round: UInt64, marks: [TombstoneMark], last: Token)
     /// From the leader: all owners have listed their tombstones, so finish the operations that began before now.
     case finish(round: UInt64)
-    /// Like `finish`, with the tombstones that may be dropped, for members whose clients watch keys. Since
-    /// `FormatVersion.transactions`.
+    /// Like `finish`, but also lists the tombstones that may be dropped. Members need the list if their clients `WATCH`
+    /// keys. Since `FormatVersion.transactions`.
     case finishFor(round: UInt64, marks: [TombstoneMark])
     /// To every member: the operations that the sender began before `finish` have ended, and it stores no hints.
     case marker(round: UInt64)

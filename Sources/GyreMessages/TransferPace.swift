@@ -1,4 +1,5 @@
-/// The rates at which a node moves data in a ring change. The node reports them in its status, for use in plans.
+/// The rates at which a node moves data in a ring change. The node reports them in its status, so that the duration of
+/// a planned change can be estimated.
 ///
 /// The defaults describe a node with two processors, and apply to versions that do not report their rates.
 package struct TransferPace: Hashable, Sendable {
@@ -15,10 +16,10 @@ package struct TransferPace: Hashable, Sendable {
     package var isPerNode = false
     /// Bytes fetched per second.
     package var bytes: UInt64 = 64 << 20
-    /// Steps per second over all of the node's handovers. A step is a comparison with one owner, or the removal of a
-    /// page.
+    /// Steps per second, summed over all partitions that the node hands over. A step either compares a partition with
+    /// one owner, or deletes one page of keys.
     package var handoverSteps: UInt64 = 200
-    /// The number of keys in a page that a handover removes.
+    /// The number of keys that one step of a handover deletes.
     package var pageKeys: UInt64 = 128
 
     private static var fields: [(name: String, path: WritableKeyPath<TransferPace, UInt64>)] {

@@ -13,8 +13,8 @@ package struct Welcome: Hashable, Sendable {
     /// The accepting node's cluster ID; nil if it has none yet, or if either side is older than
     /// `FormatVersion.clusterIdentity`.
     package var clusterID: ClusterID?
-    /// The name of an unreachable owner that had the connecting peer's address. A node whose disk was wiped uses it to
-    /// recognize its cluster.
+    /// The name of an unreachable owner that had the same address as the connecting peer. If the peer's disk was wiped,
+    /// this tells it that it was a member of this cluster.
     package var missingOwner: String?
 
     package init(
@@ -31,7 +31,8 @@ package struct Welcome: Hashable, Sendable {
 }
 
 extension HelloReply {
-    /// Creates the oldest kind of reply that can carry all fields of `welcome` that its protocol version supports.
+    /// Creates the reply for `welcome`. It uses the oldest case that can carry the fields that are set, and omits
+    /// fields that the negotiated protocol version does not support.
     package init(_ welcome: Welcome) {
         let format = FormatVersion(rawValue: welcome.protocolVersion)
         if format >= .clusterIdentity, welcome.clusterID != nil || welcome.missingOwner != nil {

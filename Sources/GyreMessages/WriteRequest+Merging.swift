@@ -14,12 +14,12 @@ extension WriteRequest {
         }
     }
 
-    /// Like `asPut`, but supersedes only the versions in `record`, which was read under the key's lock. A higher ballot
-    /// may drop the put, and every other version must then still be intact.
+    /// Like `asPut`, but supersedes only the versions in `record`, which was read under the key's lock. A write with a
+    /// higher ballot may later discard this put, so the put must not remove versions that it has not read.
     package func asPut(limitedTo record: ByteBuffer) -> PutRequest {
         var put = self.asPut
-        // Do not limit a put that replays another region's journal. No ballot drops it, and its context must cover the
-        // replayed writes.
+        // A put that replays another region's journal keeps its full context, which must cover the replayed writes.
+        // This is safe because a higher ballot never discards such a put.
         if put.metadata.intent?.has(.replays) == true { return put }
         let read = (try? Siblings.context(of: record)) ?? VersionVector()
         switch put.seen {
@@ -30,8 +30,8 @@ extension WriteRequest {
         return put
     }
 
-    /// Like `asPut`, but with a timestamp after the siblings that the writer has read, and with the state that it
-    /// inherits from them.
+    /// Like `asPut`, for a writer that has first read the siblings `read`. The put gets a later timestamp than those
+    /// siblings, and inherits state from the ones that it supersedes (`Heads.prepare`).
     package func prepared(after read: Siblings, readAt time: WallTime, now: WallTime, birth: HybridTime) -> PutRequest {
         var put = self.asPut
         let context =

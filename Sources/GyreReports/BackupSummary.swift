@@ -15,8 +15,8 @@ package struct BackupSummary: Sendable {
         self.now = now
     }
 
-    /// One line for each destination that has a maximum age, plus one for the most recently used destination without
-    /// one.
+    /// One line for each destination that has a maximum age. Of the other destinations, only the most recently used
+    /// gets a line.
     package var lines: [String] {
         let manual = self.records.filter { $0.maxAgeMilliseconds == nil }.max { $0.updated < $1.updated }
         return self.records.filter { $0.maxAgeMilliseconds != nil || $0 == manual }.map(self.line)

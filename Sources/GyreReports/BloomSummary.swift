@@ -11,7 +11,8 @@ package struct BloomSummary: Sendable {
         /// The lookups in which the filter ruled the key out, so that the SSTable was not read.
         package let readsAvoided: UInt64
 
-        /// The other lookups: the SSTable contained the key, or the filter gave a false positive.
+        /// The lookups in which the SSTable had to be read, because it contained the key or the filter gave a false
+        /// positive.
         package var readsNeeded: UInt64 { self.lookups - min(self.lookups, self.readsAvoided) }
     }
 

@@ -10,7 +10,8 @@ extension StatusSummary {
         return reports.flatMap(\.counters).filter { $0.name == name }.reduce(0) { $0 &+ $1.value }
     }
 
-    /// Nodes that are up, but lack writes that no hint covers. A node that is down is reported as down.
+    /// Returns a warning for each running node that lacks writes which no hint covers. Nodes that are down are reported
+    /// separately.
     static func nodesCatchingUp(_ rows: [Row]) -> [String] {
         rows.filter { $0.isUp && $0.catchUpComparisons > 0 }.map { row in
             let count = row.catchUpComparisons

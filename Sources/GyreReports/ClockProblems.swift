@@ -22,7 +22,7 @@ extension StatusSummary {
         }
     }
 
-    /// Nodes that refuse requests because they cannot tell which clock is right.
+    /// Returns a warning for each node that refuses requests because it cannot tell which clock is right.
     static func disputedClocks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
             let spread = row.clockDisputeMilliseconds

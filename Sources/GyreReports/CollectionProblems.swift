@@ -16,7 +16,7 @@ extension StatusSummary {
         ]
     }
 
-    /// Large collections that are read-only, or will be after a join.
+    /// Returns warnings about large collections that are read-only, or will become so when another node joins.
     static func readOnlyCollections(_ reports: [StatusReport]) -> [String] {
         LargeCollectionState.allCases.filter { $0.isReported(in: reports) }.compactMap(\.problem)
     }

@@ -32,7 +32,8 @@ struct DeletionSummary {
             reasons + regions.links.filter { !$0.fault.isEmpty }.map { "all nodes of region \($0.region) are back" }
     }
 
-    /// Describes how long the other nodes have considered the node dead.
+    /// Returns a suffix such as ` (down for 3h)` that says how long the node has been considered dead, or an empty
+    /// string.
     private static func absence(of row: StatusSummary.Row, _ rows: [StatusSummary.Row]) -> String {
         let counter = StatusReport.deadMilliseconds + row.record.node.description
         let spans = rows.compactMap { $0.report?.counters.first { $0.name == counter }?.value }

@@ -3,7 +3,7 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// Nodes that have found a damaged file in their store.
+    /// Returns a warning for each node that has found a damaged file in its store.
     static func damagedStores(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
             guard let report = row.report, report.counters.contains(where: { $0.name == StatusReport.storeDamaged })
@@ -19,8 +19,8 @@ extension StatusSummary {
         }
     }
 
-    /// Reports disks that are full or filling up. Replicas with equal disks fill up together, so the warning comes long
-    /// before writes are refused.
+    /// Reports disks that are full or filling up. The warning comes long before writes are refused, because replicas
+    /// with equal disks all become full at about the same time.
     static func scantDisks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
             guard let room = row.room else { return nil }

@@ -1,11 +1,11 @@
 package import GyreClient
 
 extension GyreError {
-    /// The error in the standard JSON form (docs/reference/cli.md). The hint is meant for HTTP clients, so it names no
-    /// command-line flag.
+    /// The error in the standard JSON form (docs/reference/cli.md). Its advice (the `try` field) is meant for HTTP
+    /// clients, so it names no command-line flag.
     package var json: JSONText { self.json(hint: self.httpHint) }
 
-    /// Like `json`, but with the hint for users of the `gyre` command.
+    /// Like `json`, but with advice for users of the `gyre` command.
     package var commandJSON: JSONText { self.json(hint: self.commandHint) }
 
     private var httpHint: String {

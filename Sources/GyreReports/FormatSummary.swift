@@ -12,7 +12,7 @@ struct FormatSummary {
     private let late: [MemberRecord]
     /// The oldest version that can open every data directory. Nil if that is not older than the newest running version.
     private let oldest: (version: String, format: FormatVersion)?
-    /// Whether the disks switch to a newer format automatically when the last node is upgraded.
+    /// Whether upgrading the last node switches the disks to a newer format automatically, which prevents a rollback.
     private let isFinal: Bool
     /// The names of the members that have `hold-format` on, which keeps the current format.
     private let holders: [String]
@@ -83,7 +83,7 @@ struct FormatSummary {
 }
 
 extension StatusSummary {
-    /// One line that names the nodes with an older version and the possible rollback. Nil if all nodes run the same
-    /// version and none has `hold-format` on.
+    /// One line that names the nodes with an older version, and the version to which the cluster can be rolled back.
+    /// Nil if all nodes run the same version and none has `hold-format` on.
     package var versions: String? { FormatSummary(self.rows)?.text }
 }

@@ -4,7 +4,7 @@ package import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// Degraded nodes with their causes. Nodes that are only recovering come last.
+    /// Returns a warning for each degraded node, with the cause and advice. Nodes that are only recovering come last.
     static func degradedNodes(_ rows: [Row]) -> [String] {
         let ordered = rows.filter { $0.healthFault != .recovering } + rows.filter { $0.healthFault == .recovering }
         return ordered.compactMap { row in
@@ -36,7 +36,7 @@ extension StatusSummary {
                     + "so requests with the default quorums fail"
             ]
         }
-        // Each node counts from its own view, so the lowest count comes from the best-connected node.
+        // Each node counts the partitions in which it reaches no majority. Use the count of the best-connected node.
         let reporting = available.filter { $0.report != nil }
         let partitions = reporting.map { $0.counter(StatusReport.partitionsWithoutMajority) ?? 0 }.min() ?? 0
         guard partitions > 0, let total = reporting.first?.report?.partitionCount else { return [] }

@@ -16,8 +16,8 @@ package struct HotKeys: Sendable {
         /// Reads and writes per second.
         package var perSecond: Double { self.readsPerSecond + self.writesPerSecond }
 
-        /// Whether the estimate is at least three times its standard error. If many keys are requested equally often,
-        /// some are sampled several times by chance and would look far hotter than they are.
+        /// Whether the estimated request count is at least three times its standard error. This filters out keys that
+        /// look hot only because they were sampled several times by chance.
         fileprivate var standsOut: Bool { Double(self.reads &+ self.writes) >= 3 * self.variance.squareRoot() }
     }
 

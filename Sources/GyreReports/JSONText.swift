@@ -35,8 +35,8 @@ package enum JSONText: Sendable {
 package func base64(_ bytes: some Sequence<UInt8>) -> String { Data(bytes).base64EncodedString() }
 
 extension JSONText {
-    /// Creates the field for a name that a client chose. Valid UTF-8 is written under `name`, and other bytes are
-    /// written in Base64 under `<name>_base64`.
+    /// Creates a JSON field for bytes that a client chose, such as a key. Valid UTF-8 is written as text under `name`,
+    /// and other bytes are written in Base64 under `<name>_base64`.
     package static func field(_ name: String, bytes: some Sequence<UInt8>) -> (String, JSONText) {
         String(validating: bytes, as: UTF8.self).map { (name, .text($0)) } ?? ("\(name)_base64", .text(base64(bytes)))
     }

@@ -5,8 +5,8 @@ import GyreMembership
 import GyreMessages
 
 extension GyreClient {
-    /// Returns the subset of `buckets` that allows large collections. A bucket that cannot be inspected is omitted, so
-    /// that the lower limit applies to it.
+    /// Returns the subset of `buckets` that allows large collections. A bucket whose properties cannot be read is
+    /// omitted, so that the ordinary size limit for collections applies to it.
     package func allowingLargeCollections(_ buckets: [String], timeout: Duration) async -> Set<String> {
         guard let status = try? await self.gatherStatus(),
             status.members.allSatisfy({ $0.state == .removed || $0.format >= .largeValues })

@@ -12,7 +12,8 @@ struct LinkProblems {
 
     init(_ rows: [StatusSummary.Row]) { self.rows = rows.filter { $0.state != "removed" } }
 
-    /// The sentences: seeds first, then members in the order of the rows.
+    /// One sentence for each problem. Problems with seeds come first, then problems with members in the order of
+    /// `rows`.
     var texts: [String] { self.rows.flatMap(self.seeds) + self.members + self.rows.compactMap(self.foreignNode) }
 
     /// Reports problems with the node's seeds. A seed that is down is reported only if the node is waiting for it.
@@ -35,7 +36,7 @@ struct LinkProblems {
         }
     }
 
-    /// A node outside the cluster that has taken the address of a member.
+    /// Returns a warning if a node outside the cluster answers at the address of the member in `row`.
     private func foreignNode(atAddressOf row: StatusSummary.Row) -> String? {
         let faults = self.rows.flatMap(\.faults).filter { $0.node == row.record.node.rawValue }
         guard let fault = faults.first(where: \.isAddressTaken) else { return nil }
@@ -47,8 +48,8 @@ struct LinkProblems {
     /// Nodes that fail to reach the same members for the same reason.
     private struct Group {
         let sources: [String]
-        /// The reason for the refusal. Nil if there is no response, because the error text for that varies between
-        /// systems.
+        /// The reason for the refusal. It is nil if the members do not respond, so that such failures form one group
+        /// although their error texts vary between systems.
         let refusal: String?
         let isCutOff: Bool
         var faults: [LinkFault]

@@ -21,7 +21,7 @@ struct MemberProblems {
         self.rows.count { $0.record.name == record.name } > 1 ? record.node.description : record.name
     }
 
-    /// The sentences, in the order of the rows.
+    /// One sentence for each problem, in the order of `rows`.
     var texts: [String] {
         self.rows.compactMap(self.text) + self.namesakes + self.missing
     }
@@ -59,8 +59,8 @@ struct MemberProblems {
             + "machine, or with --node \(row.record.address)"
     }
 
-    /// The node that was started with an empty disk and the name of the dead node in `row`, and is waiting to replace
-    /// it.
+    /// Returns the node that is waiting to replace the dead node in `row`. It has the same name, and was started with
+    /// an empty disk.
     private func successor(of row: StatusSummary.Row) -> MemberRecord? {
         let namesakes = self.rows.filter { $0.record.name == row.record.name && $0.record.node != row.record.node }
         guard row.record.state.ownsRanges, namesakes.count == 1, namesakes[0].state == "joining" else { return nil }
@@ -108,7 +108,7 @@ struct MemberProblems {
 
     private var missing: [String] {
         let owners = self.rows.count { $0.record.state.ownsRanges }
-        // A node whose seed refuses it needs to reach its cluster. Adding more nodes would not help.
+        // Do not suggest adding nodes if a seed refuses a node. That node only needs to reach its existing cluster.
         let isRefused = self.rows.contains { $0.faults.contains { $0.node == nil && $0.isRefusal } }
         let isFounding = self.rows.contains { $0.foundingWait != nil }
         guard owners < self.replicas, !isRefused, !isFounding else { return [] }

@@ -40,7 +40,7 @@ package struct RebuildSummary: Sendable {
             + "back or removed too\(self.extent)"
     }
 
-    /// One sentence while the replicas of a removed node have not been rebuilt.
+    /// A warning that the replicas of removed nodes have not been rebuilt yet, or an empty list.
     var problems: [String] {
         let names = self.missing.removed
         guard !names.isEmpty else { return [] }

@@ -60,7 +60,7 @@ package struct RegionSummary: Sendable {
         guard let region = self.region else { return nil }
         var localText = "region \(region)"
         if let removal = self.removal {
-            // Until the operator accepts the removal, `problems` gives its cause.
+            // Omit the cause until the operator accepts the removal, because `problems` already reports it.
             localText = self.isRemovalAccepted ? removal.text(for: region) : "region \(region) (not linked)"
         }
         let links = self.links.map {
@@ -77,8 +77,8 @@ package struct RegionSummary: Sendable {
 
     private var removalProblems: [String] {
         guard let removal = self.removal, let region = self.region, !self.isRemovalAccepted else { return [] }
-        // Other regions still link to a restored region, so it must be removed there. For a copy, that command would
-        // remove the original region.
+        // A region that was restored from older disks must also be removed in the other regions, which still link to
+        // it. Do not suggest this for a copied cluster, because the command would remove the original region.
         let firstStep = removal == .putBack ? "First run 'gyre region remove \(region)' in another region. " : ""
         return [
             "\(removal.text(for: region)). Its writes do not reach any other region. \(firstStep)"

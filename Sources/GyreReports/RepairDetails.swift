@@ -8,7 +8,7 @@ import NIOCore
 package struct RepairDetails: Sendable {
     var isDry: Bool?
     var duration: Duration?
-    /// The bucket to which the repair is limited, if no node has a key in it.
+    /// The bucket to which the repair is limited. It is set only if no node has a key in that bucket.
     var emptyBucket: String?
 }
 

@@ -82,7 +82,7 @@ package struct RepairReceipt: Sendable {
                 : ": run the repair again when all nodes are reachable"
         }
         let remarks: [String] = self.errors.map { "error       \($0)" } + self.notes.map { "note        \($0)" }
-        // Each node plans its own comparisons, so those of a node that never reported are unknown.
+        // Each node plans its own comparisons, so the total omits the comparisons of nodes that never reported.
         let omitted =
             counts.silent.isEmpty
             ? "" : " (the total excludes the comparisons that unreachable nodes would have started)"

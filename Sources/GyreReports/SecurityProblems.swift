@@ -42,9 +42,9 @@ extension StatusSummary {
         return "expires within a minute"
     }
 
-    /// Names the nodes that lack encryption, authentication or a seccomp filter for scripts, and the remedy. Nil if
-    /// there are none. Many clusters run like this deliberately behind a firewall, so it does not count as a problem
-    /// for monitoring.
+    /// Returns a note that names the nodes without encryption, authentication or a seccomp filter for scripts, and says
+    /// how to fix that. Returns nil if there are none. This is not listed in `problems`, because many clusters
+    /// deliberately run this way behind a firewall.
     static func openness(_ rows: [Row]) -> String? {
         func names(_ bit: UInt64) -> String {
             rows.filter { $0.counter(StatusReport.openToOthers) & bit != 0 }.map(\.record.name).joined(separator: ", ")

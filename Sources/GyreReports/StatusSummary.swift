@@ -49,7 +49,7 @@ package struct StatusSummary: Sendable {
         package private(set) var count: UInt64 = 0
         /// Bytes of keys and records.
         package private(set) var bytes: UInt64 = 0
-        /// The age of the oldest hint, in whole seconds. This bounds how far the node lags on hinted writes.
+        /// The age of the oldest hint, in whole seconds. It shows how far the node lags on hinted writes.
         package private(set) var lagSeconds: UInt64 = 0
 
         /// The lag at which waiting hints are reported as a problem.
@@ -192,7 +192,7 @@ package struct StatusSummary: Sendable {
         problems += Self.nodesCatchingUp(rows)
         problems += Self.waitingHints(rows, status.reports)
         if !status.agreesOnRing { problems.append("the nodes do not agree on the ring") }
-        // Several former identities of one node give the same sentence.
+        // Remove duplicates, which arise if a node is listed under several former node IDs.
         var seen: Set<String> = []
         return problems.filter { seen.insert($0).inserted }
     }

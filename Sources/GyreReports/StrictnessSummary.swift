@@ -16,7 +16,7 @@ package struct StrictnessSummary: Sendable {
     /// A note that names a missing guarantee and how to enable it, or explains why `strict-redis` must stay on. Nil if
     /// neither applies.
     package let note: String?
-    /// One sentence for each node whose default quorums defeat `strict-redis`.
+    /// One sentence for each node whose default R or W is too small for `strict-redis` to take effect.
     package let problems: [String]
 
     private let inForce: StrictnessFigures.Count
@@ -72,8 +72,8 @@ package struct StrictnessSummary: Sendable {
             + "in a strict database."
     }
 
-    /// The note for a cluster that has, or is about to have, more than N nodes. Nil if `strict-redis` would not change
-    /// any Redis database.
+    /// Returns a warning that Redis databases are not strict in a cluster with more than `replicas` nodes. Returns nil
+    /// if `strict-redis` would not change any Redis database.
     package static func note(_ report: StatusReport, replicas: Int) -> String? {
         StrictnessFigures(report)?.note(replicas: replicas)
     }

@@ -12,8 +12,8 @@ package struct UsageSummary: Sendable {
         package let name: [UInt8]
         /// The number of live keys, and the number of those that have a TTL.
         package private(set) var (keys, expiring) = (0, 0)
-        /// The size of the names and records, for one copy (`bytes`) and for all replicas on the responding nodes
-        /// (`storedBytes`).
+        /// The total size of the keys' names and stored records. `bytes` counts each key once, and `storedBytes` counts
+        /// every replica on the responding nodes.
         package private(set) var (bytes, storedBytes) = (0, 0)
 
         fileprivate mutating func add(keys: Int = 0, expiring: Int = 0, bytes: Int = 0, storedBytes: Int = 0) {

@@ -4,7 +4,7 @@ package enum AccessDecision: Hashable, Sendable {
     case allowed
     /// The request is denied, for this human-readable reason.
     case denied(String)
-    /// The request is allowed, but the node logs that mode `on` would deny it.
+    /// The request is allowed in `audit` mode. The node logs the reason why access mode `on` would deny it.
     case allowedButWouldBeDenied(String)
 }
 

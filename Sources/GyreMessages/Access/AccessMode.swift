@@ -43,15 +43,15 @@ package struct AccessModeRecord: Hashable, Comparable, Sendable {
         self.node = node
     }
 
-    /// Later records are greater. Of two concurrent records, the stricter one wins, because that mistake is safer. An
-    /// accidental lockout is noticed at once and can be fixed through the socket in the data directory, but accidental
-    /// open access goes unnoticed.
+    /// Later records are greater. Of two concurrent records, the stricter mode wins. An accidental lockout is noticed
+    /// at once and can be fixed through the socket in the data directory, whereas accidental open access goes
+    /// unnoticed.
     package static func < (a: Self, b: Self) -> Bool {
         (a.counter, a.mode, a.node) < (b.counter, b.mode, b.node)
     }
 }
 
-/// The key of a record in the access table. The mode sorts first, so that it is kept however many users there are.
+/// The key of a record in the access table. `mode` sorts first, so that the limit on the table's size never drops it.
 package enum AccessName: Hashable, Comparable, Sendable {
     /// The mode of the cluster.
     case mode

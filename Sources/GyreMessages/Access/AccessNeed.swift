@@ -39,7 +39,7 @@ extension AdminRequest {
         case .status: .status
         case .moment, .bucketShow, .ring(.report): .login
         case .locate(let name), .explain(let name): .bucket(.read, name.bucket)
-        // Each of the commit's `parts` is authorized separately.
+        // Only a login is needed here, because each read and write in `ClientCommit.parts` is authorized separately.
         case .transact: .login
         case .operate(let request): .bucket([.read, .write], request.name.bucket)
         case .bucketList: .everywhere(.list)

@@ -1,7 +1,7 @@
 /// The access mode that a node reports to a node of another region.
 ///
-/// Linked regions share their keys, their users and the stored mode. The setting `--auth` does not cross a link, so a
-/// node that is protected only by that setting must not exchange anything with a node that is less strict.
+/// Linked regions share their keys, their users and the mode that `gyre auth` stores. The flag `--auth` is not shared.
+/// A node that is protected only by that flag must therefore not connect to a node with a less strict mode.
 package struct LinkAccess: Hashable, Sendable {
     /// The mode that `gyre auth` has set; nil if it was never set.
     package let stored: AccessMode?
@@ -31,8 +31,8 @@ package struct LinkAccess: Hashable, Sendable {
 
     /// Returns why this node, which is in `region`, must not connect to a node of `otherRegion`, or nil if it may.
     ///
-    /// Stored modes may differ, because they are exchanged over the connection. The text is worded to be correct at
-    /// both ends.
+    /// Different `stored` modes are allowed, because the connection itself replicates the mode. Both nodes can log the
+    /// returned text unchanged.
     package func objection(in region: String, to other: LinkAccess, in otherRegion: String) -> String? {
         self.shortfall(in: region, from: other, in: otherRegion)
             ?? other.shortfall(in: otherRegion, from: self, in: region)
@@ -41,8 +41,8 @@ package struct LinkAccess: Hashable, Sendable {
     /// Like `objection(in:to:in:)`, but for a new link, which also must not replace a mode that an operator has set.
     package func objection(in region: String, toLinking other: LinkAccess, in otherRegion: String) -> String? {
         if let reason = self.objection(in: region, to: other, in: otherRegion) { return reason }
-        // Linking may keep either stored mode. That is harmless only if `--auth` in both regions is at least as strict
-        // as both.
+        // After linking, either region's stored mode may replace the other. That is harmless only if `--auth` in each
+        // region is at least as strict as both stored modes.
         guard let local = self.stored, let theirs = other.stored, local != theirs,
             max(local, theirs) > min(self.least, other.least)
         else { return nil }

@@ -50,8 +50,8 @@ package struct UserName: Hashable, Comparable, Sendable, CustomStringConvertible
     /// Whether a character is forbidden in names: white space, control, bidirectional and invisible characters, and the
     /// colon.
     ///
-    /// The list is fixed here because the Unicode tables grow with the compiler. With those tables, one build could
-    /// refuse the records of another.
+    /// The list is hard-coded because Swift's Unicode tables change between compiler versions. If it used those tables,
+    /// one build could reject a name that another build has stored.
     static func isBarred(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         case 0x00...0x20, 0x3A, 0x7F...0xA0, 0xAD, 0x61C, 0x1680, 0x180E, 0x2000...0x200F, 0x2028...0x202F,

@@ -27,7 +27,8 @@ package struct UserVersion: Hashable, Sendable {
         return other.taken != self.taken || self.precedes(other)
     }
 
-    /// A total order of versions. The encoded bytes break a tie only if a disk has lost synced data and reused a dot.
+    /// A total order of versions. Two different versions have the same dot only if a disk has lost synced data. Their
+    /// encoded bytes then decide the order.
     func precedes(_ other: UserVersion) -> Bool {
         if self.counter != other.counter { return self.counter < other.counter }
         if self.dot != other.dot { return self.dot < other.dot }
@@ -54,8 +55,8 @@ package struct UserRecord: Hashable, Sendable {
     /// The maximum number of versions. It is reached only if this many nodes concurrently revoke rights of the same
     /// user. Versions may then have been dropped, so the user has no rights until the next change.
     package static let versionsMax = 16
-    /// The hard limit on users in a table or a message. Adding a user is subject to a lower limit, which merges may
-    /// exceed.
+    /// The hard limit on users in a table or a message. Requests to add a user are refused at a lower limit, but
+    /// merging the tables of two nodes can exceed that lower limit.
     package static let countMax = 4_096
 
     package init(name: UserName, version: UserVersion) {

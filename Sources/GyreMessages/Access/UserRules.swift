@@ -49,8 +49,8 @@ package struct UserRules: Hashable, Sendable {
             }
     }
 
-    /// Returns rules that deny everything that either set denies. They may deny more, because patterns are compared as
-    /// text.
+    /// Returns rules that deny everything that `self` or `other` denies. The result may deny more than that, because a
+    /// pattern is kept only if both contain exactly the same text.
     package func common(with other: UserRules) -> UserRules {
         func common<Pattern: Equatable>(_ mine: [Pattern]?, _ theirs: [Pattern]?) -> [Pattern]? {
             guard let mine, let theirs else { return mine ?? theirs }

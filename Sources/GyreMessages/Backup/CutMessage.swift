@@ -32,7 +32,8 @@ package enum CutMessage: Hashable, Sendable {
     case ready
     /// Delay the replies to writes for at most this long, and open a view. Answered by `holding` or `refused`.
     case hold(RingStamp, limitMilliseconds: UInt32)
-    /// The sender has opened this view. `leastWrites` is the smallest W of its buckets.
+    /// The sender is delaying its replies, and has opened this view. `leastWrites` is the smallest W of any of its
+    /// buckets.
     case holding(view: UInt64, leastWrites: UInt8)
     /// The sender does not participate.
     case refused(Refusal)

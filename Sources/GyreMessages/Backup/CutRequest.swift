@@ -18,19 +18,21 @@ package enum ViewQuestion: Hashable, Sendable {
     case keepOpen
     /// Close the view. Answered by `closed`.
     case close
-    /// The same as `AdminRequest.compare`. Answered by `compared`.
+    /// Runs an anti-entropy query on the view, as `AdminRequest.compare` does on the live store. Answered by
+    /// `compared`.
     case compare(partition: UInt32, ExchangeQuestion)
     /// Requests the stored transaction records whose keys sort after `after`. Answered by `transactions`.
     case transactions(after: ByteBuffer?)
     /// The partitions that have objects. Answered by `partitions`.
     case storedPartitions
-    /// The next node for which hints are stored, and the partitions of these hints. Answered by `partitions`.
+    /// Requests the first node after `after` for which the view has hints, and the partitions of those hints. Answered
+    /// by `partitions`.
     case hintedPartitions(after: NodeID?)
-    /// A page of the hints for `target`. Answered by `compared` with `objects`.
+    /// Requests a page of the hints for `target`. The answer is `compared`, and contains an `ExchangeAnswer.objects`.
     case hints(partition: UInt32, target: NodeID, after: ObjectName?)
 }
 
-/// The answer to a `CutRequest`. With `isDamaged`, the view has records that cannot be read.
+/// The answer to a `CutRequest`. `isDamaged` is true if the view has records that cannot be read.
 package enum CutResponse: Hashable, Sendable {
     /// The result of an attempt.
     case report(CutReport)
@@ -87,7 +89,7 @@ package struct CutReport: Hashable, Sendable {
         }
     }
 
-    /// The range of limits for delaying replies. The first attempt uses the lower bound.
+    /// The allowed values for how long a node may delay its replies to writes. The first attempt uses the lower bound.
     package static let limitMilliseconds: ClosedRange<UInt32> = 50...800
 
     /// How the attempt ended.

@@ -4,8 +4,8 @@ package import NIOCore
 /// A reader's position in the change log of one node.
 package struct FeedPlace: Field, Hashable, Sendable {
     package var node: NodeID
-    /// The ID of the log's *run* that issued the position. Each start of the node begins a new run. The first run of an
-    /// *epoch*, a period in which the log has missed nothing, has the epoch as its ID.
+    /// Identifies the run of the node's change log in which `position` was issued. Each start of the node begins a new
+    /// run. An *epoch* is a series of runs in which the log has missed no change, and has the ID of its first run.
     package var epoch: UInt64
     package var position: UInt64
     /// Whether the node is leaving and will log no further changes.
@@ -66,7 +66,8 @@ package struct FeedRequest: Field, Hashable, Sendable {
 /// A key that has changed.
 package struct FeedName: Field, Hashable, Sendable {
     package var name: ObjectName
-    /// The number of reachable owners. The change may be on only one owner, so all of them have to be read.
+    /// The R with which to read the key. It is the number of reachable owners, because only one of them may have the
+    /// change.
     package var reads: UInt64
 
     package init(name: ObjectName, reads: UInt64) {
@@ -103,10 +104,10 @@ package struct FeedPage: Field, Hashable, Sendable {
 }
 
 extension FeedCursor {
-    /// The cursor of a reader that has received a part of the page that ends at `end`.
+    /// Returns the cursor for a reader that has received only part of the page that ends at `end`.
     ///
-    /// It has up to two `FeedPlace`s for each node. The reader resumes at the first. The second, from `end`, lets a
-    /// node that was restored from a copy detect that the reader has seen changes which the node no longer has.
+    /// The result has up to two `FeedPlace`s for each node. The reader resumes at the first. The second, from `end`,
+    /// lets a node that was restored from a copy detect that the reader has seen changes which the node no longer has.
     package func withinPage(endingAt end: FeedCursor) -> FeedCursor {
         var starts: [NodeID: FeedPlace] = [:]
         var places: [FeedPlace] = []
@@ -123,8 +124,8 @@ extension FeedCursor {
         return FeedCursor(places: places, gone: self.gone)
     }
 
-    /// The cursor as text that is safe in URLs and command lines. It encodes the version 1, the cursor, and 4 bytes of
-    /// their hash.
+    /// The cursor as text that is safe in URLs and command lines. It is the Base64 encoding of a format version (1),
+    /// the cursor, and a 4-byte checksum.
     package var token: String {
         var writer = ByteWriter()
         writer.write(UInt64(1), self)

@@ -2,8 +2,8 @@ package import GyreBase
 
 /// A region's progress in receiving the keys that another region had when the two were linked.
 package struct FirstFill: Field, Hashable, Sendable {
-    /// How far the transfer has progressed. Of two reports, the higher stage wins. The numbers are stored and sent;
-    /// never renumber them.
+    /// How far the transfer has progressed. When two reports are merged, the higher stage wins. The raw values are on
+    /// disk and on the wire; never renumber them.
     package enum Stage: UInt64, Hashable, Sendable {
         case running = 1
         /// As `running`, in a region that had no keys of its own. Its nodes are not ready for clients.

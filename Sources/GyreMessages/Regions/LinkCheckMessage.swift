@@ -1,6 +1,7 @@
 package import GyreBase
 
-/// The state of a cluster, other than its keys, that is checked before a new link. All lists are sorted.
+/// The nodes, users and buckets of a cluster, which are checked for conflicts before it is first linked to another
+/// region. All lists are sorted.
 package struct LinkInventory: Field, Hashable, Sendable {
     /// The present and former nodes of the cluster and of the regions that it is linked with.
     package var nodes: [NodeID] = []

@@ -2,7 +2,8 @@ package import GyreBase
 package import GyreCausality
 package import GyreRing
 
-/// One run of a node. `floor` is the upper limit of the dots that were reserved on its disk when it started.
+/// Identifies one run of a node's process. `floor` is the highest dot counter that the node had reserved on disk when
+/// it started.
 package struct NodeIncarnation: Field, Hashable, Sendable {
     package var number: UInt64
     package var floor: UInt64
@@ -24,7 +25,7 @@ package struct LinkHello: Field, Hashable, Sendable {
     /// The `name` of the sender's `RegionRecord`.
     package var region: UInt64
     package var table: [RegionRecord]
-    /// The region that an operator wants to add; empty otherwise.
+    /// The name of the region that an operator is linking with this connection; empty for an existing link.
     package var invites: String
     package var partitions: UInt64
     /// The newest format that the sender can read.
@@ -35,7 +36,7 @@ package struct LinkHello: Field, Hashable, Sendable {
     package var access: String
     /// The sender's most recent incarnations, with the current one last.
     package var incarnations: [NodeIncarnation]
-    /// Decides which of two connections between the same nodes stays.
+    /// If two nodes have two connections to each other, this number decides which one is kept.
     package var tieBreaker: UInt64
 
     package init(
@@ -97,7 +98,7 @@ package struct RegionView: Field, Hashable, Sendable {
     }
 }
 
-/// A record of a batch that was not stored on enough replicas.
+/// Identifies a record in a `RegionMessage.records` batch that the receiver could not store on enough replicas.
 package struct Unmerged: Field, Hashable, Sendable {
     package var place: UInt64
     /// The end of the receiver's journal, if the record was a tail that did not continue it.
@@ -168,13 +169,14 @@ package struct LinkBacklog: Field, Hashable, Sendable {
     }
 }
 
-/// The heartbeat that members send each other every second while the change log is active.
+/// The heartbeat that the members of a region send each other every second while the change log is active.
 package struct RegionBeat: Field, Hashable, Sendable {
     /// The hash of the sender's table of regions.
     package var table: UInt64
     /// For how many more milliseconds the change log is kept for readers of the feed.
     package var watchedFor: UInt64
-    /// Incremented when a write may be missing from every change log that is sent to other regions.
+    /// A counter that is incremented whenever a write may be missing from all change logs, and so may not be sent to
+    /// other regions.
     package var losses: UInt64
     package var links: [LinkShare]
 

@@ -1,10 +1,10 @@
 package import GyreBase
 
-/// What nodes say about regions and the change feed (docs/internals/regions.md); since `FormatVersion.regions`.
+/// A message about regions or the change feed (docs/internals/regions.md); since `FormatVersion.regions`.
 ///
-/// A message is a frame of kind 0x3F: a varint with its number, followed by its fields as `Field` encodes them. A link
-/// begins with a handshake in role 3, and also carries the frames for exchanges, tombstones, buckets, access control
-/// and published messages.
+/// It is sent in a frame of kind 0x3F, as a varint that identifies the case, followed by the fields as `Field` encodes
+/// them. A connection between regions begins with a `Hello` whose role is `region` (3). It also carries the frames for
+/// exchanges, tombstones, buckets, access control and published messages.
 package enum RegionMessage: Field, Hashable, Sendable {
     /// The first message of each end.
     case hello(LinkHello)
@@ -23,8 +23,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case records(tag: UInt64, [NamedRecord])
     /// The answer to `records`. `but` lists the records that were not merged.
     case merged(tag: UInt64, but: [Unmerged])
-    /// Asks a node whose table of regions has this hash to merge `homes`, finish its writes in flight, and answer when
-    /// all other regions have those writes.
+    /// Asks the receiver to merge the bucket records `homes`, finish its writes in flight, and answer when all other
+    /// regions have those writes. `table` is the hash that the receiver's table of regions must have.
     case flush(tag: UInt64, table: UInt64, homes: [BucketRecord])
     /// The answer to `flush`.
     case flushed(tag: UInt64)
@@ -43,10 +43,11 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case askBacklog(tag: UInt64)
     /// The answer to `askBacklog`.
     case backlog(tag: UInt64, LinkBacklog)
-    /// Like `records`, but the receiver may replay a journal's entries into its own (`ReplayRequest`), except for the
-    /// records at the indices in `exact`. This and the following cases need `FormatVersion.regionReplay`.
+    /// Like `records`, but the receiver may merge a journal by replaying its entries into the local journal
+    /// (`ReplayRequest`). It must not do so for the records at the indices in `exact`. This and the following cases
+    /// need `FormatVersion.regionReplay`.
     case changes(tag: UInt64, [NamedRecord], exact: [UInt64])
-    /// As `merged`, if some of the records that were not merged are tails with a gap before them.
+    /// Like `merged`, but also lists the journal tails that were not merged because the receiver lacks earlier writes.
     case mergedWithGaps(tag: UInt64, but: [Unmerged], [JournalGap])
     /// Tells a member of the same region about every `FirstFill` that the sender knows of.
     case fills([FirstFill])

@@ -30,8 +30,8 @@ package struct RegionChange: Field, Hashable, Sendable {
 }
 
 extension ClientRequest {
-    /// A request that is answered when every region has all writes that any region made before it, and also the writes
-    /// made while those were being delivered.
+    /// A request that waits until every region has received all writes made in any region before the request. It also
+    /// waits for the writes made during that delivery.
     package static let regionBarrier = Self.admin(.inquire(Inquiry(topic: .regionBarrier, body: ByteBuffer())))
 }
 
@@ -73,9 +73,9 @@ package struct LinkFigures: Codable, Hashable, Sendable {
 /// The one region in which a bucket is written.
 package struct BucketHome: Field, Hashable, Sendable {
     package let region: String
-    /// Whether the region is still waiting for the last writes of the previous home region.
+    /// Whether `region` is still waiting for the last writes of the previous home region.
     package let isMoving: Bool
-    /// Whether that region was removed. Only a `Failure` has such a home; it is never stored.
+    /// Whether `region` was removed. This is true only inside a `Failure`, and is never stored.
     package let isRemoved: Bool
 
     package init(_ region: String, isMoving: Bool = false, isRemoved: Bool = false) {

@@ -4,7 +4,8 @@ package import GyreBase
 ///
 /// All causes except `removed` need `FormatVersion.clusterIdentity`, and are stored only in the region that they concern.
 package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
-    /// An operator removed the region from another region, or the region's format cannot store the actual cause.
+    /// An operator unlinked this region by a command in another region. It also replaces the other causes in formats
+    /// that cannot store them.
     case removed = 1
     /// The cluster runs on copied disks, and another region was still connected to the original nodes.
     case copy = 2
@@ -40,6 +41,6 @@ package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
         self = cause
     }
 
-    /// Of two causes, all nodes keep the greater one.
+    /// Orders causes by raw value. When two records of a region are merged, the greater cause is kept.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }

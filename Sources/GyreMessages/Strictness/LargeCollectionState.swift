@@ -1,9 +1,9 @@
 /// A state of a large collection that `gyre status` reports. The raw value is the name of a counter in the status report.
 package enum LargeCollectionState: String, CaseIterable, Sendable {
-    /// The collection is writable, but only `strict-redis` keeps its database strict at any cluster size.
+    /// The collection is writable, and `strict-redis` must be on for its database to stay strict as the cluster grows.
     case needsStrictRedis = "large_collections_need_strict_redis"
-    /// The collection is writable, but its database has `sloppy=on` and is strict only until the cluster exceeds N
-    /// nodes.
+    /// The collection is writable now, but its database has `sloppy=on`. It becomes read-only once the cluster has more
+    /// than N nodes.
     case readOnlyAfterJoin = "large_collections_read_only_after_join"
     /// The collection is read-only because the cluster is linked to another region.
     case linked = "large_collections_linked"

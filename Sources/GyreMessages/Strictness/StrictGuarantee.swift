@@ -15,7 +15,7 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
     case awaitsRing = 6
     /// Some member has not confirmed that it uses ballots for the bucket.
     case awaitsNodes = 7
-    /// Some member still holds hints or partitions of other nodes, or is not ready for comparisons.
+    /// Some member still stores hints or partitions that it does not own, or is not ready for anti-entropy exchanges.
     case awaitsHints = 8
     /// The automatic repair is running.
     case awaitsRepair = 9

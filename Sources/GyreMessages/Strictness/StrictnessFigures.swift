@@ -47,7 +47,7 @@ package struct StrictnessFigures: Hashable, Sendable {
         static let exceedsReplicas = "ring_exceeds_replicas"
     }
 
-    /// No bucket is strict.
+    /// Creates the figures of a node without strict buckets.
     package init() {}
 
     /// Reads `counters` from a report; nil if the node's version has no strict keys.

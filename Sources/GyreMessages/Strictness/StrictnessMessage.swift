@@ -2,7 +2,7 @@
 package enum StrictnessMessage: Hashable, Sendable {
     /// Gossip that replicates the `StrictnessRecord`s.
     case table(GossipMessage<StrictnessRecord>)
-    /// The sender's part in switching buckets to strict keys.
+    /// The sender's progress in switching buckets to strict mode.
     case progress(SwitchProgress)
 }
 
@@ -25,7 +25,8 @@ package struct SwitchProgress: Hashable, Sendable {
         package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     }
 
-    /// The fingerprints of the `notStrict` records of buckets for which the node uses ballots.
+    /// The buckets that the node is ready to switch: it uses ballots for them, but their phase is still `notStrict`.
+    /// Each is identified by its `StrictnessRecord.fingerprint`.
     package var candidates: [UInt64]
     /// A hash of the buckets that are switching, the ring and the members; 0 if the node is not in a round.
     package var round: UInt64

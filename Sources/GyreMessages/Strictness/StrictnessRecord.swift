@@ -23,8 +23,8 @@ package struct StrictnessRecord: Hashable, Sendable {
         case inForce = 2
     }
 
-    /// The largest counter, which is never reached in practice. It means off for the setting, and `Phase.notStrict` for
-    /// a bucket.
+    /// The largest allowed counter, which is never reached in practice. The value is chosen so that it decodes as off
+    /// for `redisSetting`, and as `Phase.notStrict` for a bucket.
     package static let counterMax: UInt64 = 6 << 59
 
     package let name: Name
@@ -37,18 +37,20 @@ package struct StrictnessRecord: Hashable, Sendable {
         self.counter = min(counter, Self.counterMax)
     }
 
-    /// The value of a `redisSetting` record.
+    /// Whether `strict-redis` is on. Valid only for the `redisSetting` record.
     package var isOn: Bool { !self.counter.isMultiple(of: 2) }
 
-    /// The value of a `bucket` record.
+    /// The bucket's phase. Valid only for a `bucket` record.
     package var phase: Phase { Phase.allCases[Int(self.counter % Self.phaseCount)] }
 
-    /// The next `redisSetting` record with that value. It is a new record even if the value is unchanged.
+    /// Returns the `redisSetting` record with its counter advanced to mean `isOn`. The counter increases even if the
+    /// setting is unchanged.
     package func turned(on isOn: Bool) -> Self {
         Self(name: self.name, counter: self.counter + (isOn == self.isOn ? 2 : 1))
     }
 
-    /// The first `bucket` record with that phase, starting from this one.
+    /// Returns this `bucket` record with its counter advanced to `phase`. The counter is unchanged if the record is
+    /// already in that phase.
     package func advanced(to phase: Phase) -> Self {
         let steps = (phase.rawValue + Self.phaseCount - self.phase.rawValue) % Self.phaseCount
         return Self(name: self.name, counter: self.counter + steps)

@@ -61,17 +61,18 @@ package struct Parties: Hashable, Sendable {
 
 /// What nodes say to each other about a transaction (docs/internals/transactions.md).
 package enum TransactionMessage: Hashable, Sendable {
-    /// Keep the first `keep` locks, and lock `names` in order until one is unavailable. With `waits`, queue for the
-    /// first name.
+    /// Keep the first `keep` locks that the transaction holds, then lock `names` in order until one is unavailable. If
+    /// `waits` is true, wait in the queue for the first of `names`.
     case lock(round: UInt32, keep: UInt32, names: [ObjectName], waits: Bool)
-    /// The sender holds `count` locks under the number `grant`. `dot` is for the records of these keys. A sender whose
-    /// disk is full reports its free space in `fullDisk`. Before format 17, it omits the dot instead.
+    /// The answer to `lock`. The sender holds `count` locks, which `grant` identifies in later messages. `dot` is the
+    /// dot that the transaction's writes to these keys may use. A sender whose disk is full reports its free space in
+    /// `fullDisk`. Before format 17, it omits the dot instead.
     case locked(round: UInt32, count: UInt32, grant: UInt64, dot: Dot?, fullDisk: DiskRoom? = nil)
     /// The sender holds no locks for the transaction, and has not prepared it.
     case refused
     /// Renew the locks, because the coordinator is still working.
     case renew
-    /// Release the locks unless they are prepared.
+    /// Release the locks, unless the receiver has prepared the transaction.
     case release
     /// Answer `yes` if the locks are still held. Used by a transaction that writes nothing.
     case check(grant: UInt64)
@@ -79,9 +80,10 @@ package enum TransactionMessage: Hashable, Sendable {
     case prepare(grant: UInt64, Parties, [NamedRecord], need: DiskNeed = .addition)
     /// The answer to `check` and `prepare`.
     case yes
-    /// Promise to accept no lower ballot.
+    /// The prepare phase of Paxos: promise not to accept a ballot lower than this one. Answered by `promised`.
     case recover(Parties, Ballot)
-    /// The highest ballot that the sender has promised, and what it has accepted. Also the answer to an `accept` that comes too late.
+    /// The highest ballot that the sender has promised, and the proposal that it has accepted. It answers `recover`,
+    /// and also an `accept` whose ballot is too low.
     case promised(Ballot, accepted: Proposal?)
     /// Accept this proposal.
     case accept(Parties, Proposal)
@@ -95,12 +97,12 @@ package enum TransactionMessage: Hashable, Sendable {
     case forget
     /// Asks when a transaction last wrote a key whose token has one of these values in its low 16 bits.
     case probe([UInt16])
-    /// The answer to `probe`: the minimum time since that write, or 0 while such a transaction is prepared.
+    /// The answer to `probe`: a lower bound on the time since that write, or 0 while such a transaction is prepared.
     case probed(microseconds: UInt64)
-    /// Compare these digests, and then prepare if there is something to write. The answer is `declined`, `validated`, `yes`
-    /// or `accepted`.
+    /// Compare the digests in the request with the local records, and then prepare if there is something to write. The
+    /// answer is `declined`, `validated`, `yes` or `accepted`.
     indirect case vote(VoteRequest)
-    /// The records match and the locks are still held. This answers a `vote` without a preparation.
+    /// The answer to a `vote` of a transaction that writes nothing: the records match and the locks are still held.
     case validated
     /// The sender has never prepared the transaction, and never will. Unlike `refused`, this remains true after a
     /// restart.
@@ -109,8 +111,10 @@ package enum TransactionMessage: Hashable, Sendable {
 
 /// What a node keeps on its disk about a transaction.
 package enum TransactionRecord: Hashable, Sendable {
-    /// A holder's locks, and the records that a commit merges.
+    /// The keys that this node has locked for a prepared transaction, and the records that it merges if the transaction
+    /// commits.
     case entry(Parties, names: [ObjectName], records: [NamedRecord])
-    /// What the node has promised, accepted and learned.
+    /// The node's Paxos state: the ballot that it has promised, the proposal that it has accepted, and the outcome if
+    /// known.
     case decision(Parties, promised: Ballot, accepted: Proposal?, outcome: TransactionOutcome?)
 }

@@ -17,18 +17,19 @@ package enum TransactionRequest: Sendable {
     /// them. Fails with `timeout` if a key stays locked by another request. With `defersValidation`, a read may return
     /// a stale record, and the commit then fails with `conflict`.
     case begin(RequestID, [ObjectName], defersValidation: Bool = false)
-    /// Locks more keys. They are out of lock order, so to avoid deadlock the transaction never waits for a request that
-    /// might be waiting for it.
+    /// Locks additional keys. This breaks the sorted lock order, so to avoid deadlock the transaction never waits for a
+    /// request that might itself be waiting for the transaction.
     case extend(RequestID, [ObjectName])
     /// Applies all writes atomically, if the locks are still held.
     case commit(RequestID, [WriteRequest])
     /// Confirms the reads of a transaction that will not commit, if their validation was deferred.
     case validate(RequestID)
-    /// Confirms that no transaction has written these keys after `since`, when a read without locks began.
+    /// Confirms that no transaction has written these keys after `since`, which is the start time of a read without
+    /// locks.
     case confirm([ObjectName], since: Instant)
 }
 
-/// Why commands that belong together have not run as one transaction.
+/// Why a group of commands that should have been atomic did not run as one transaction.
 package enum TransactionShortfall: Sendable {
     /// The commands were too large, and ran in parts.
     case split

@@ -1,8 +1,8 @@
 package import GyreBase
 package import GyreCausality
 
-/// Asks a *holder*, an owner that has granted locks to a transaction, to compare its records with those that the
-/// coordinator has read elsewhere, and then to vote.
+/// Asks a *holder*, an owner that has granted locks to a transaction, to vote on the transaction. The holder first
+/// checks that its records match those that the coordinator read from another holder.
 package struct VoteRequest: Hashable, Sendable {
     /// A strict key that the coordinator has read from another holder.
     package struct Read: Hashable, Sendable {
@@ -13,7 +13,6 @@ package struct VoteRequest: Hashable, Sendable {
         /// The ballot that the receiver must promise before it compares.
         package let ballot: WriteBallot
 
-        /// Creates the expectation for one key.
         package init(position: UInt32, digest: UInt64, ballot: WriteBallot) {
             self.position = position
             self.digest = digest
@@ -29,8 +28,8 @@ package struct VoteRequest: Hashable, Sendable {
         package let records: [NamedRecord]
         /// How much of a full disk's reserve the records may use.
         package let need: DiskNeed
-        /// Whether the coordinator has prepared, so that the receiver's vote completes the quorum. The receiver then
-        /// prepares and accepts the commit in one disk write.
+        /// Whether the coordinator has already prepared its own replica, so that the receiver's vote completes the
+        /// quorum. The receiver then prepares and accepts the commit in one disk write.
         package let completesQuorum: Bool
 
         /// Creates the preparation for one holder.

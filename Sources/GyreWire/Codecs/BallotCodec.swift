@@ -37,7 +37,8 @@ extension RecordRole {
 extension WriteBallot {
     private static let encodedBytes = 16
 
-    /// Reads the ballot at the end of a message, which omits a ballot of zero.
+    /// Reads the optional ballot at the end of a message. Returns zero if it is absent, because the encoder omits a
+    /// zero ballot.
     static func decodeLast(from buffer: inout ByteReader) throws(DecodeError) -> WriteBallot {
         guard buffer.readableBytes >= Self.encodedBytes else { return .zero }
         let ballot = try WriteBallot(decoding: &buffer)
@@ -52,7 +53,7 @@ extension WriteBallot {
 /// - 2: Acquire the lock if it is free. The grant is then a u32 maximum time in ms, instead of the u64 number of a held
 ///   lock.
 /// - 4: Answer with the record.
-/// - 8: Answer with the record, but of a journal only with the entries after the mark. The journal mark is present.
+/// - 8: Answer with the record. A journal mark follows, and only the journal entries after it are returned.
 extension PromiseRequest {
     private enum Flag {
         // On the wire; never renumber.
@@ -63,7 +64,8 @@ extension PromiseRequest {
         static let tail: UInt8 = 0x08
     }
 
-    /// Appends the name, the ballot, the flags, the grant's number (8) or milliseconds (4), and the mark of a tail.
+    /// Appends the name, the ballot, the flags, and the grant: 8 bytes for `held` or 4 for `wanted`. If `depth` is
+    /// `tail`, its journal mark follows.
     func encodeAfterTag(into buffer: inout ByteWriter) {
         self.name.encode(into: &buffer)
         self.ballot.encode(into: &buffer)

@@ -1,8 +1,8 @@
 import GyreBase
 import GyreMessages
 
-/// Clock readings fill the rest of a `clocks` frame and have no count, so a frame without readings is the same in all
-/// protocol versions.
+/// The readings fill the rest of a `clocks` frame, without a count. A frame without readings therefore has the layout
+/// that older protocol versions expect.
 extension ClockReading {
     static func encode(_ readings: [ClockReading], into buffer: inout ByteWriter) throws(DecodeError) {
         guard readings.count <= WireLimits.membersMax else { throw .invalid(field: "clock readings") }

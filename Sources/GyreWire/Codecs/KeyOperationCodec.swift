@@ -202,7 +202,8 @@ extension KeyOutcome {
 extension MemberListing {
     /// The minimum encoded size of a member: the lengths of its name and value, and a flag.
     private static let memberBytesMin = 3
-    /// Merges can grow a collection beyond the limit for writes, so only the frame limits a listing.
+    /// Only the frame size limits the number of members, because merges can grow a collection beyond the size limit for
+    /// writes.
     private static let membersMax = WireLimits.recordFrameBytesMax / Self.memberBytesMin
 
     fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {

@@ -34,7 +34,7 @@ extension StrictnessMessage {
 /// On the wire: u64 round (0 for none), u8 last finished step (0 to 3), a flag for whether the node may hold keys, and
 /// a list of the u64 XXH3 hashes of the records that it is ready to switch.
 extension SwitchProgress {
-    /// Appends the round, the stage, the flag, and the counted candidates.
+    /// Appends `round`, `stage`, `mayHaveKeys`, the number of candidates, and the candidates.
     fileprivate func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try Self.check(candidateCount: UInt64(self.candidates.count))
         buffer.writeInteger(self.round)

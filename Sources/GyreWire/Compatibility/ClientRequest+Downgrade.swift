@@ -9,10 +9,10 @@ extension ClientRequest {
         return put.diskNeed != .addition || put.skipsClientLimits || put.ifUnchanged
     }
 
-    /// The request to send to a node that reads `format`.
+    /// Returns the request to send to a node that reads `format`.
     ///
-    /// Before `FormatVersion.safeguards`, every put counts as an addition to the disk and is subject to the limits for
-    /// clients. Before `FormatVersion.openPromises`, a restored value merges with a concurrent write. Such puts are
+    /// Before `FormatVersion.openPromises`, `ifUnchanged` is cleared, so a restored value merges with a concurrent
+    /// write. Before `FormatVersion.safeguards`, `diskNeed` and `skipsClientLimits` are also reset. Such puts are
     /// downgraded instead of refused, so that restores still work after a rollback.
     package func downgraded(to format: FormatVersion) -> ClientRequest {
         guard format < .openPromises, case .write(.put(var put)) = self else { return self }
@@ -23,8 +23,9 @@ extension ClientRequest {
         return .put(put)
     }
 
-    /// The format that a node must read, and the name of the feature, if this request has no older form. An older node would close
-    /// the connection without an explanation.
+    /// The minimum format that the node must support for this request, and the feature's name for an error message. Nil
+    /// if the request can be sent to any node. A node that is too old would close the connection without an
+    /// explanation.
     package var formatNeeded: (format: FormatVersion, feature: String)? {
         guard case .admin(let request) = self else { return nil }
         return switch request {

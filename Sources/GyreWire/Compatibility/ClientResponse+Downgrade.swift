@@ -3,10 +3,11 @@ import GyreCausality
 package import GyreMessages
 
 extension ClientResponse {
-    /// The response to send to a client that reads `format`.
+    /// Returns the response to send to a client that reads `format`.
     ///
-    /// Older clients get records without ballots or newer journals, the ring without N or the cluster ID, buckets
-    /// without their home or strictness, users without their rules, and a denial as a bad request with the same reason.
+    /// It removes what an older client cannot decode: ballots and newer journal formats from records, N and the cluster
+    /// ID from the ring, the home region and strictness from buckets, and ACL rules from users. `Failure.denied`
+    /// becomes `badRequest` with the same reason.
     package func downgraded(to format: FormatVersion) -> ClientResponse {
         if format < .regionReplay, case .failed(.readOnly(let home, _)) = self { return .failed(.readOnly(home)) }
         if format < .largeValues, case .compared(let answer) = self { return .compared(answer.downgraded(to: format)) }

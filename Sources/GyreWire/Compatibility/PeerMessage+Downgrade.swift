@@ -97,8 +97,8 @@ extension RegionMessage {
     fileprivate func downgraded(to format: FormatVersion) -> RegionMessage? {
         switch self {
         case .copyRefused(let reason, _, _) where format < .clusterIdentity:
-            // Omit `by`, which would unlink the receiver's region. An older node opens links before it has contacted
-            // its own region, so its disk alone must not cause that.
+            // Omit `by`, which would make the receiver unlink its whole region. An older node opens links before it has
+            // contacted its own region, so one node with a copied disk could otherwise unlink a healthy region.
             return .refused(reason: reason, by: nil)
         case .check, .askBacklog, .backlog: return format < .clusterIdentity ? nil : self
         case .changes(let tag, let records, _) where format < .regionReplay: return .records(tag: tag, records)

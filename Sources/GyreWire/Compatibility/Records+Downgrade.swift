@@ -11,9 +11,10 @@ extension ClientRequest {
     /// Converts a backup's request for digests into a request for the same objects with their records; nil for any
     /// other request.
     ///
-    /// An older `gyre backup` compares the listed digests with those of the records that it received. With the stored
-    /// digests, it would copy every converted record again in each backup and report it as changed. The node therefore
-    /// executes this request instead, and replies with `ClientResponse.asDigestListing(for:)`.
+    /// An older `gyre backup` compares the listed digests with the digests of the downgraded records that it has
+    /// received. The stored digests would never match, so it would copy those records again in every backup and report
+    /// them as changed. The node therefore executes this request instead, and replies with
+    /// `ClientResponse.asDigestListing(for:)`.
     package var asRecordListing: ClientRequest? {
         guard case .admin(.compare(let partition, .keys(let first, let last, let after))) = self.unrelayed else {
             return nil
@@ -25,8 +26,8 @@ extension ClientRequest {
 }
 
 extension ClientResponse {
-    /// Converts the response to `ClientRequest.asRecordListing` into the digests that its records have for a client of
-    /// `format`.
+    /// Converts the response to `ClientRequest.asRecordListing` into a list of digests. Each digest is computed after
+    /// downgrading the record to `format`.
     package func asDigestListing(for format: FormatVersion) -> ClientResponse {
         guard case .compared(.objects(let entries, let isComplete)) = self else { return self }
         let digests = entries.map { entry in

@@ -12,7 +12,7 @@ package import NIOCore
 package struct FrameDecoder {
     /// A payload of at least this size is checksummed while it arrives, so that no single call reads or copies all of it.
     private static let longPayloadBytes = 4 << 20
-    /// Room after a long frame for the bytes that arrive together with its end.
+    /// Extra buffer capacity after a long frame, for the following bytes that arrive in the same read as its end.
     private static let spareBytes = 512 << 10
 
     private var pending = ByteBuffer()
@@ -95,9 +95,9 @@ package struct FrameDecoder {
         return isComplete ? hash.value : nil
     }
 
-    /// Allocates the whole frame once a sixteenth of it has arrived. Growing the buffer only by doubling would copy up
-    /// to half of the frame in one call. Allocating it immediately would let a header without a payload claim the
-    /// address space.
+    /// Allocates the buffer for the whole frame once a sixteenth of it has arrived. Growing the buffer only by doubling
+    /// would copy up to half of the frame in one call. Allocating it immediately would let a peer reserve a large
+    /// buffer by sending only a header.
     private mutating func reserve(frameBytes: Int) {
         let received = self.pending.readableBytes
         guard received >= frameBytes / 16, received + self.pending.writableBytes < frameBytes else { return }

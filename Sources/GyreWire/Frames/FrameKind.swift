@@ -105,16 +105,16 @@ package enum WireLimits {
     /// The newest protocol version that this code supports. `Hello` carries it, and a connection uses the lower version
     /// of its two sides.
     package static let protocolVersion = FormatVersion.newest.rawValue
-    /// The tag of an unsolicited response which says that the node is stopping, and has not executed any unanswered
-    /// request.
+    /// The tag of the unsolicited response that a node sends when it stops. It tells the client that no unanswered
+    /// request was executed.
     package static let goodbyeTag = UInt64.max
     /// The longest frame of most kinds, header included.
     package static let frameBytesMax = 16 << 20
     /// The maximum size of a client's request, including the header. It fits the largest string or collection.
     package static let requestFrameBytesMax = 40 << 20
-    /// The maximum size of a frame that carries a record, including the header. It fits what seven coordinators may add
-    /// to one key concurrently (`CollectionJournal.entry`). A record that did not fit in a frame could be neither read
-    /// nor repaired.
+    /// The maximum size of a frame that carries a record, including the header. It is large enough for a record to
+    /// which seven coordinators have concurrently added as much as they may (`CollectionJournal.entry`). A record that
+    /// did not fit in a frame could be neither read nor repaired.
     package static let recordFrameBytesMax = 256 << 20
     /// The maximum size of a frame during the handshake. It limits the memory that an unknown peer can claim.
     package static let handshakeFrameBytesMax = 4 << 10
