@@ -159,12 +159,12 @@ extension Node {
         case .diskWork: return self.diskWork.tags
         case .heal: return self.heals.tags
         case .delivery: return self.handoff.deliveryTags
-        // An exchange with another region compares only names.
+        // An exchange with another region is excluded, because it transfers no records.
         case .exchange: return self.exchanges.localTags
         case .served: return self.exchanges.servedTags
         case .lock: return self.locks.allTags
         case .transaction: return self.transactions.underWay.sorted()
-        // Received batches are in `tagsHoldingReceivedRecords`, because only the result of their merge is passed on.
+        // Batches from other regions are counted in `tagsHoldingReceivedRecords`. They are only merged, never resent.
         case .region: return self.regions.fetches.map(\.tag)
         // These carry requests or answers for clients. None of them writes back a record that it has read.
         case .forward, .inspection, .explain, .list, .clear: return []
@@ -201,7 +201,7 @@ extension Node {
         case .put: return self.puts.contains { $0.generation < generation }
         case .get: return self.gets.contains { $0.generation < generation }
         case .delivery: return self.handoff.usesRing(before: generation)
-        // A read within a transaction is covered by its transaction.
+        // The lock of a transaction's read is skipped here, because the `.transaction` case accounts for it.
         case .lock:
             return self.locks.contains {
                 $0.generation < generation && !$0.owners.isEmpty && $0.purpose.transaction == nil

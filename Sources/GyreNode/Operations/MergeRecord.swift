@@ -39,7 +39,7 @@ extension MergeSource {
         case never
     }
 
-    /// How much of a full disk's reserved space the merge may use; nil if a full disk never refuses the merge.
+    /// The kind of write, which decides how much of a full disk's reserve it may use; nil if it is never refused.
     fileprivate var diskNeed: DiskNeed? {
         switch self {
         case .peer(_, _, let need, _): need
@@ -132,10 +132,11 @@ extension Node {
         return .accepted
     }
 
-    /// Whether a committed transaction may unlock before its merges are synced.
+    /// Whether a committed transaction may release its locks before its merges are synced to disk.
     ///
-    /// Older program versions would mistake a torn unsynced write for corruption. An urgent batch of the transaction
-    /// log may contain this transaction's entry, which would then reach the disk after the merges.
+    /// It may not while older program versions are supported, because they would mistake a torn, unsynced write for
+    /// corruption. Nor may it while the transaction log has an urgent batch to write: that batch may contain this
+    /// transaction's entry, which would then reach the disk after the merges.
     private var mayMergeWithoutSync: Bool { self.hasAdopted(.fastCommits) && !self.transactions.log.isUrgent }
 
     /// Calls `mergeRecords` with a single record.

@@ -150,7 +150,7 @@ extension Node {
     }
 
     /// Returns this node's index in `replicas` if it can coordinate: as an owner, or as a fallback if no owner is
-    /// reachable. Returns nil for a put if the local disk is full, because another owner may have space.
+    /// reachable. Returns nil if `lacksRoom` is true or the node is stalled, so that another owner coordinates.
     private mutating func localIndex(in replicas: ReplicaSet, for token: Token, lacksRoom: Bool) -> Int? {
         if lacksRoom || self.isStalled { return nil }
         // A node that is an owner only in the next ring does not have all the data yet.
@@ -181,7 +181,7 @@ extension Node {
     /// Returns the reason to refuse `write`, or nil if it is acceptable.
     mutating func refusal(of write: WriteRequest) -> Failure? {
         let request = ClientRequest.write(write)
-        // A blind delete is always allowed. It changes nothing, and serves to bring the owners up to date.
+        // A blind delete passes this check. It supersedes no value, and only brings the owners up to date.
         if let failure = self.refusal(ofWritesTo: write.name.bucket) {
             guard case .delete = write, write.seen == .blind else { return failure }
         }

@@ -9,8 +9,8 @@ import GyreStorage
 ///
 /// The ceiling also measures the disk's progress (`MembershipLease.swift`): it rises by one soon after any write.
 struct DotSource {
-    /// The longest delay between a write and the rise of the ceiling. Peers can therefore detect a restored copy of the
-    /// disk that lacks writes made earlier than this before the node stopped.
+    /// The longest delay between a write and the rise of the ceiling. A copy of the disk that lacks a write older than
+    /// this has an outdated ceiling, so peers notice if the node is restored from that copy.
     static let noteInterval = TimeSpan.milliseconds(100)
 
     /// Whether the disk has stored anything since the ceiling last rose. If so, the ceiling rises again at `noteAt`.
@@ -51,7 +51,7 @@ struct DotSource {
         return self.asked
     }
 
-    /// Returns the next ceiling to lease in order to record recent writes, or nil if none is due.
+    /// Returns a ceiling that is higher by one if the disk has stored a write and the rise is due, and otherwise nil.
     mutating func due(at now: Instant, isLast: Bool) -> UInt64? {
         guard self.hasWritten, isLast || now >= self.noteAt else { return nil }
         self.asked += 1

@@ -22,7 +22,8 @@ struct ForwardingState {
         let operation: ForwardOperation
         let position: UInt64
         let failure: Failure
-        /// Whether a later plain `SET` of the key, from any client, may have taken effect. A retry could overwrite it.
+        /// Whether a later plain `SET` of the key may have taken effect. Retrying this write could overwrite that
+        /// `SET`.
         var isOvertaken = false
     }
 
@@ -50,8 +51,8 @@ struct ForwardingState {
     private var hedgeCredit = Self.readsPerHedge * Self.savedHedgesMax
 
     /// Registers a write to `coordinator` and returns its position among the writes of its key. If the write could
-    /// overtake an earlier one, this queues the result of `write` instead and returns nil. If `write` returns nil, the
-    /// write is registered anyway.
+    /// overtake an earlier one, this instead queues the `DelayedWrite` that the closure `write` builds, and returns
+    /// nil. The closure can prevent the delay by returning nil.
     mutating func admit(
         _ name: ObjectName, to coordinator: NodeID, isLong: Bool, orDelay write: () -> DelayedWrite?
     ) -> UInt64? {

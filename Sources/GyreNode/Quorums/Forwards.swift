@@ -58,7 +58,7 @@ extension Node {
                 resendAt: resendAt, lookAt: now.advanced(by: QuietPeers.checkInterval), hedgeAt: hedgeAt,
                 position: position, isWrite: isWrite, needed: needed, generation: self.ringChange.generation,
                 isDelegated: delegate != nil))
-        // Only writes of clients and peers are logged. Locks and `SetQueue`s detect duplicates themselves.
+        // `requestLog` tracks only writes of clients and peers. Locks and `SetQueue`s detect duplicates themselves.
         if delegate != nil, target.isClientOrPeer, case .write(let write) = request {
             self.requestLog.delegate(write.id)
         }
@@ -85,7 +85,7 @@ extension Node {
         var candidates = (self.slowestLast(owners) + fallbacks)
             .filter { $0 != self.me && $0 != other && self.isReachable($0) }
         if case .lock(let tag) = target, let index = self.locks.index(of: tag) {
-            // At an owner that did not grant the lock, the write could wait for a transaction that waits for this lock.
+            // Prefer owners that granted the lock. On others, the write could deadlock with a waiting transaction.
             let granting = self.locks[index].owners
             // A write with a ballot must first be stored on an owner that granted its lock.
             let others = self.locks[index].strict == nil ? candidates.filter { !granting.contains($0) } : []
@@ -264,8 +264,8 @@ extension Node {
             return
         }
         let refusal = self.retryableRefusal(of: operation, in: response)
-        // During a ring change, a Redis connection keeps its own writes in order, and `notMember` must not fail a
-        // write.
+        // Retry the write in order with the key's other writes. The exception is `notMember` during a ring change,
+        // which is retried at once so that it cannot fail the write. Redis connections then keep the order themselves.
         if let refusal, operation.position != nil, refusal != .notMember || !self.isRingChanging {
             self.endForward(index, refusal: refusal)
             return

@@ -13,7 +13,7 @@ extension Node {
         let index = self.gets.place(operation)
         self.gets[index].readAt = self.now.wall
         if operation.strictRequest != nil { self.gets[index].promised = self.promiseToWriters(of: operation.name) }
-        // Never ask an extra replica: it would also send the whole large journal, or a value that is not needed.
+        // Disable hedging: an extra replica would send another copy of a large journal, or an unneeded value.
         if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)
@@ -32,7 +32,7 @@ extension Node {
         }
     }
 
-    /// Ends a get. If the local disk has not answered yet, the key is remembered, because the answer may reveal damage.
+    /// Ends a get. If its local read is pending, the key goes into `lateReads`, so that corruption is still healed.
     private mutating func removeGet(_ index: Int) -> GetOperation {
         let localIndex = self.gets[index].localIndex
         if self.gets[index].machine.waiting.contains(localIndex),
@@ -129,7 +129,7 @@ extension Node {
             let operation = self.removeGet(index)
             guard operation.readOptions.suffices(record) else { return self.readWhole(operation) }
             if self.mayRevive(record, after: operation), case .get(let get) = operation.strictRequest {
-                // The lock's promise must not outlive the lock, or later gets would have to take the lock too.
+                // Not firm: a ballot promise that outlived this lock would force later gets to take the lock too.
                 return self.getUnderLock(get, operation.target, deadline: operation.deadline, isFirm: false)
             }
             if record.readableBytes == 0,

@@ -14,8 +14,8 @@ extension Node {
         return quorum.sizes(properties.reads, properties.primaryReads, standard: quorum.reads)?.all == 1
     }
 
-    /// Returns the response to a get with R = 1, or nil if the get must go through `step`. The closure `record` returns
-    /// the local record if it is available in memory.
+    /// Returns the response to a get with R = 1, or nil if the get must take the normal path through `Node.step`. The
+    /// closure `record` returns the local record if it is available in memory.
     package mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
         guard !self.isNoMember, !self.repairs.mustRebuild, !self.isLearningTime(at: now.instant),
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,

@@ -23,7 +23,7 @@ package struct Needed: Hashable, Sendable, ExpressibleByIntegerLiteral {
     var ofRead: Int { Int(self.first) }
     /// The number needed in the other ring.
     var ofOther: Int { Int(self.second) }
-    /// The larger of the two numbers, which is the minimum number of distinct nodes.
+    /// The larger of the two numbers. At least this many distinct nodes must answer.
     var most: Int { Int(max(self.first, self.second)) }
 
     /// Whether the number is lower than in `other` for at least one ring.

@@ -49,8 +49,8 @@ extension Node {
             if self.puts[index].machine.isAnswered { ballot = nil }
         }
         if let ballot {
-            // A write with a later ballot may have replaced the put. Acknowledging that record would not confirm the
-            // put.
+            // If a write with a later ballot has replaced the put on disk, fail this owner's copy: its acknowledgment
+            // would confirm the later write, not the put.
             guard self.clusterID.map({ Siblings.ballot(of: $0, in: record) }) == ballot else {
                 return self.onReplicated(from: lag.node, tag, .overwritten)
             }

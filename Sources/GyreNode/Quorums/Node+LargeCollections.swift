@@ -12,9 +12,9 @@ extension Node {
         return allowsLarge ? self.options.strictCollectionLimits : self.options.strictCollectionLimits.withoutLarge
     }
 
-    /// Determines how much of a record a get reads. A reader that does not understand journals is refused a large
-    /// collection, so only the journal mark is read for it. If the collection turns out not to be large, the get
-    /// rereads the whole record.
+    /// Determines how much of a record a get reads. A get that does not understand journals fails on a large
+    /// collection, so the replicas omit the journal's entries for it. If the collection turns out not to be large, the
+    /// get rereads the whole record.
     mutating func readOptions(for get: GetRequest) -> ReadOptions {
         var options = ReadOptions(headOnly: get.headOnly, journal: get.journal)
         options.isRaw = get.isRaw
@@ -23,8 +23,8 @@ extension Node {
         return options
     }
 
-    /// The metadata of a put of a whole collection. A restore or an import does not know the limits of the bucket, so
-    /// the coordinator decides whether its collection is large.
+    /// Returns the metadata for a put of a whole collection. A restore or an import does not know the bucket's size
+    /// limits, so the coordinator marks the collection as large here if it exceeds them.
     mutating func metadata(ofWhole put: PutRequest) -> VersionMetadata {
         guard put.skipsClientLimits, put.metadata.trim == nil, Collection.Kind(put.metadata) != .list else {
             return put.metadata
@@ -54,8 +54,8 @@ extension TimeSpan {
 }
 
 extension LockOperation {
-    /// Extends the lock operation's limits, so that it can read, and if necessary store again, the whole large journal
-    /// that `record` is part of.
+    /// Allows more rounds and a later deadline if `record` is part of a journal of over 16 MiB, so that the operation
+    /// can read the whole journal and, if necessary, write it back.
     mutating func allowTransfer(of record: ByteBuffer, at now: Instant) {
         guard let version = Siblings.largeJournal(in: record), version.journalBytes > 16 << 20 else { return }
         self.rounds += 4

@@ -21,8 +21,8 @@ extension Node {
             ).runs.isEmpty
     }
 
-    /// This node's view of the regions that write lists, or nil if the cluster is not a region. It is cached, because
-    /// every write uses it.
+    /// The nodes of each region and the home regions of buckets, as far as this node knows them; nil if the cluster is
+    /// not a region. The table is cached, because every write uses it.
     package var sealingTable: SealingTable? {
         let state = self.regions
         guard !state.name.isEmpty else { return nil }

@@ -21,7 +21,7 @@ enum ReplyTarget: Sendable {
     case survey(connection: UInt64)
     /// The `SetQueue` with this number, whose batch is being written.
     case setQueue(UInt64)
-    /// The check with the other owners that precedes the merge of a strict key's record, and that merge's tag.
+    /// A check with the other owners before a strict key's record is merged. The value is the tag of that merge.
     case verification(UInt64)
     /// An internal request whose response is discarded.
     case nobody

@@ -45,7 +45,8 @@ package struct PutMachine: Sendable {
         self.lists = lists
     }
 
-    /// W of the ring that is furthest from its quorum. A verdict counts the acknowledgments in the same ring.
+    /// W. During a ring change, it is the W of the ring that lacks more acknowledgments, which `Verdict` also counts
+    /// in.
     package var needed: Int { self.writes.tally(self.acked, in: self.lists).needed }
 
     /// Whether the client has its answer.

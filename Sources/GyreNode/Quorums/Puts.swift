@@ -105,7 +105,7 @@ extension Node {
             && !put.metadata.isEnding && !put.metadata.isAppending
             && Collection.Kind(put.metadata) != nil && self.tryToAdopt(.journals)
         var metadata = beginsJournal ? self.metadata(ofWhole: put).appending(to: .start) : put.metadata
-        // The node that requests a string journal may have adopted the format slightly earlier than this node.
+        // Store a plain value if the sender has adopted the format for string journals but this node has not yet.
         if !self.hasAdopted(.largeValues), put.metadata.appendsTo == .start { metadata = metadata.withoutAppending }
         let version = Version(
             dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry, metadata: metadata,
@@ -306,7 +306,7 @@ extension Node {
             return self.handoff.onDelivered(to: node, tag, outcome, &self)
         }
         guard self.puts[index].stored != nil else {
-            // Acknowledgments count only after the local write. An owner that refused is asked again at that point.
+            // Acknowledgments count only once the local write has ended. An owner that refused is then asked again.
             self.puts[index].early.sent.remove(place)
             if outcome == .durable { self.puts[index].early.acked.insert(place) }
             return
@@ -378,8 +378,8 @@ extension Node {
         }
     }
 
-    /// Adds (1) or removes (-1) an answered put that still waits for the local disk. Its value stays in memory, so it
-    /// counts toward the memory limit.
+    /// Updates `WriteLoad` for a put that was answered but still waits for the local disk. `change` is 1 when that wait
+    /// begins and -1 when it ends. The put's value stays in memory, so it counts toward the memory limit.
     private mutating func noteSilent(_ operation: PutOperation, _ change: Int) {
         self.writes.silent += change
         self.writes.silentBytes += change * operation.request.valueBytes

@@ -7,7 +7,7 @@ import NIOCore
 /// Describes how much of an object a reader needs, which determines what its replicas are asked for.
 struct ReadOptions {
     let headOnly: Bool
-    /// Whether the reader accepts a journal without conversion.
+    /// Whether the reader can decode a journal, so that the coordinator need not convert it to a plain value.
     let knowsJournals: Bool
     /// Whether the reader expects a large journal, and wants all of it.
     let isLoad: Bool
@@ -15,7 +15,7 @@ struct ReadOptions {
     var after: JournalMark?
     /// Whether the reader only wants to know if the key has a value, and will not write it.
     let checksExistence: Bool
-    /// Whether replicas may omit plain values. This applies only to a get without a lock, and only while they agree.
+    /// Whether replicas may omit plain values. Only a get without a lock sets this, until its replicas differ.
     var skipsValues = false
     /// See `GetRequest.isRaw`. A raw reader accepts a journal tail that does not reach back to `after`.
     var isRaw = false
@@ -40,8 +40,9 @@ struct ReadOptions {
         return .fetchTail(tag: tag, name: name, after: mark)
     }
 
-    /// Whether the read omitted numeric fields or scores of a collection that a following write would remove. Such a
-    /// write must keep them as hidden numbers (docs/internals/causality.md#merging).
+    /// Whether `record` is a partly read collection whose omitted part may contain numeric fields or scores. A write
+    /// that removes the collection needs those numbers, because it must keep them in its metadata for merging with
+    /// concurrent increments (docs/internals/causality.md#merging).
     func lacksNumbers(of record: ByteBuffer, at now: WallTime) -> Bool {
         guard self.after != nil, !self.checksExistence, !self.isRaw,
             self.headOnly || Siblings.earliestExpiry(of: record).map({ $0 <= now }) ?? false,

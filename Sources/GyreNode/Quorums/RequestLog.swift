@@ -23,7 +23,7 @@ struct RequestLog {
     /// The finished requests in the order in which they ended. Those before the index `oldest` have been dropped.
     private var finished: [(id: RequestID, at: Instant)] = []
     private var oldest = 0
-    /// A client that never repeats a request, so its writes are not logged.
+    /// The ID of a client that never repeats a request. Its writes are not logged.
     var exempt: UInt64?
 
     init(entriesMax: Int, age: TimeSpan, ageLeast: TimeSpan) {

@@ -14,8 +14,8 @@ final class Barrier {
     var view: UInt64 = 0
     var askAt = Instant.start
     var waiting: [NodeID] = []
-    /// The number of rounds of `Flush` that remain. The second delivers the writes of nodes that had not yet seen the
-    /// result of the first.
+    /// The number of `Flush` rounds that remain. The second round delivers the writes that nodes made before they had
+    /// received the data that the first round delivered.
     var flushesLeft = 2
 
     init(_ target: ReplyTarget, homes: [BucketRecord], until deadline: Instant) {
@@ -25,7 +25,7 @@ final class Barrier {
     }
 }
 
-/// One node's part in a barrier.
+/// One node's part in a barrier: it waits until the other regions have the writes that it has accepted so far.
 final class Flush {
     let asker: NodeID
     let tag: UInt64
@@ -34,7 +34,7 @@ final class Flush {
     /// has been requested.
     var tags: [UInt64]?
     var end: UInt64?
-    /// Whether the other owners have received the copies that this node owed them when those writes ended.
+    /// Whether the other owners in this cluster have received the writes that they had missed when `end` was set.
     var hasDeliveredCopies = false
 
     init(_ tag: UInt64, for asker: NodeID, tags: [UInt64], at now: Instant) {
@@ -68,8 +68,8 @@ extension Node {
         }
         for flush in state.flushes { self.continueFlush(flush) }
         for barrier in state.barriers {
-            // Restart if the members have changed or a write may be missing from the logs. Either needs new
-            // comparisons.
+            // Restart if the members have changed or a write may be missing from the change logs. In both cases, the
+            // regions must compare their data again.
             let view = self.collectionView ^ state.losses
             if barrier.view != view {
                 barrier.view = view

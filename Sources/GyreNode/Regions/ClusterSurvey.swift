@@ -36,7 +36,7 @@ final class ClusterSurvey {
     private(set) var largeCollection: ObjectName?
     /// Whether the cluster was found to have no keys.
     private(set) var isEmpty = false
-    /// The cursor of the search for any key, which runs after the restore notes are read; nil once it has ended.
+    /// The cursor of the listing that checks whether the cluster has any key; nil once that listing has ended.
     private var firstKeySearch: ListPosition? = .start
     private var awaitsLargeCollection = true
     private var nextNotes: ListPosition? = .start
@@ -114,8 +114,8 @@ final class ClusterSurvey {
             self.nextNotes = page.next
             return
         }
-        // Omit keys that cannot conflict: the pages of restore notes may have siblings, and scripts with the same hash
-        // are equal.
+        // Omit keys that cannot conflict. Restore notes are designed to have siblings, and a script's key is the hash
+        // of its text.
         let keys = names.filter { !RestoreNote.isPage($0) && $0.bucket != ScriptKeys.bucket }
         if self.isListingKeys {
             self.keys = KeyPage(names: keys, next: page.next)

@@ -15,13 +15,13 @@ struct RegionComparison {
         var isIncomplete = false
     }
 
-    /// The maximum number of concurrent exchanges. It is high because each question costs a round trip between regions.
+    /// The maximum number of concurrent exchanges. It is high because they mostly wait for the other region.
     static let activeMax = 32
 
     /// The last `Node.comparisonEpoch` that was seen, and when it changed.
     var epoch: UInt64 = 0
     var epochChangedAt = Instant.start
-    /// The time, in milliseconds, of the oldest change that only a comparison may find; nil if no comparison is due.
+    /// The time, in milliseconds, of the oldest change that the log may not deliver; nil if no comparison is due.
     var since: UInt64?
     /// The pass in progress.
     var pass: Pass?
@@ -31,7 +31,7 @@ struct RegionComparison {
     var retryAt = Instant.start
     /// The number of listings that may still begin in this tick. They are limited because they delay clients' reads.
     var listingsLeft = 0
-    /// When the periodic rounds continue, and with which partition.
+    /// When the periodic background comparison continues, and with which partition.
     var roundAt = Instant.start
     var roundPartition = 0
     /// When a record was first given up as undeliverable, or when the last incomplete pass ended; nil after a complete
@@ -40,7 +40,8 @@ struct RegionComparison {
     /// The number of incomplete passes in a row.
     var incompletePasses = 0
 
-    /// Whether a pass may begin. While records keep failing, the pause doubles from 5 s to a minute unless a barrier waits.
+    /// Whether a pass may begin. The pause after an incomplete pass doubles from 5 s up to a minute, but stays at 5 s
+    /// if a barrier is waiting (`isAwaited`).
     func mayBeginPass(at now: Instant, isAwaited: Bool) -> Bool {
         // Wait until `epoch` is stable, because several members may report the same lost write.
         guard now.since(self.epochChangedAt) > .milliseconds(1_200) else { return false }
@@ -50,8 +51,9 @@ struct RegionComparison {
     }
 }
 
-/// Comparisons between regions, which find the writes that no change log delivers. A node only pushes the records that
-/// differ, in the same way as those from its log. The other region does the same.
+/// Comparisons between regions, which find the writes that no change log delivers. A node sends its own version of each
+/// record that differs, as it does for logged writes. It fetches nothing, because the other region runs its own
+/// comparison.
 extension Node {
     /// A hash that changes whenever another region may lack a write that no change log will send.
     var comparisonEpoch: UInt64 {
@@ -67,10 +69,11 @@ extension Node {
         self.regions.losses = max(self.regions.losses &+ 1, self.now.wall.milliseconds)
     }
 
-    /// Abandons a shipment. Barriers, region removals and the reported lag treat the link as behind until a later pass
-    /// is complete.
+    /// Gives up on a shipment, and leaves its record to the next comparison. Until that pass is complete, barriers,
+    /// region removals and the reported lag treat the link as behind.
     ///
-    /// One disk write stores both that a comparison is due and the log position after the shipment.
+    /// The log position after the shipment is stored in the same disk write as the need for a comparison, so a crash
+    /// cannot lose the record.
     mutating func leaveToComparison(_ shipment: Shipment, for remote: RemoteRegion) {
         let changedAt = (shipment.ticket.page?.time ?? self.now.wall).milliseconds
         remote.comparison.since = min(remote.comparison.since ?? changedAt, changedAt)

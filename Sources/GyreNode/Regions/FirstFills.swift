@@ -45,7 +45,7 @@ extension Node {
         return nil
     }
 
-    /// Merges region records that came from another region. Each new region among them begins a first fill.
+    /// Merges `RegionRecord`s that came from another region, and begins a first fill from each new region among them.
     ///
     /// The fills reach the disk in the same write as the links.
     mutating func learnLinks(_ records: [RegionRecord], isEmpty: Bool = false) {

@@ -14,7 +14,7 @@ package final class Arrival {
     /// The indexes of the records that must be merged as they are, without a replay (`Replaying.swift`); nil if the
     /// sender allows no replay at all.
     var exactPlaces: Set<UInt64>?
-    /// The indexes of the records whose merge may have left siblings that are worth joining.
+    /// The indexes of the records whose merge may have left siblings that a replay could combine into one journal.
     var placesToJoin: Set<Int> = []
     /// The journal tails in `unmerged` that depend on writes which this region does not have.
     var gaps: [JournalGap] = []
@@ -112,7 +112,7 @@ package struct Inbox {
     /// A record is being merged. The caller must call `endMerge`, even if the merge is refused.
     package mutating func beginMerge() { self.merges += 1 }
 
-    /// A merge has ended; `failure` is nil if it succeeded. Returns true if the batch is complete and must be answered.
+    /// Ends a merge; `failure` is nil if it succeeded. Returns true if the batch is complete and must be answered.
     package mutating func endMerge(of arrival: Arrival, failure: Unmerged?) -> Bool {
         precondition(self.merges > 0 && arrival.unfinishedRecords > 0, "the record was not being merged")
         self.merges -= 1

@@ -39,7 +39,8 @@ struct IncomingBacklog {
 
     /// Whether all `nodes` have compared all their partitions, and all records that differed were acknowledged.
     ///
-    /// The reports must come from one view. A partition might otherwise have moved to a node that had already reported.
+    /// All reports must be based on the same `RegionView`. Otherwise a partition could have been skipped, by moving to
+    /// a node that had already reported.
     func isCompared(by nodes: [NodeID], inView view: UInt64) -> Bool {
         guard !nodes.isEmpty else { return false }
         return nodes.allSatisfy { node in

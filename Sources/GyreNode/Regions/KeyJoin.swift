@@ -32,7 +32,7 @@ package struct KeyJoin: Sendable {
 
     package init() {}
 
-    /// The next page; nil when the result is known. Ranges in which one side has no keys are skipped on the other side.
+    /// The next page to fetch; nil once the result is known. It skips ranges in which the other side has no keys.
     package var request: Request? {
         guard self.collisions.isEmpty, let local = self.local.lowerBound, let remote = self.remote.lowerBound else {
             return nil

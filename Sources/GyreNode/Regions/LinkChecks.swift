@@ -150,7 +150,7 @@ extension Node {
             invitation.isAwaitingPage = false
         }
         guard !invitation.isAwaitingPage else { return }
-        // The same link may have been made at another node meanwhile. The clusters then share their data by design.
+        // Skip the check if another node has made this link meanwhile, because common keys are then expected.
         if !self.isLinked(with: invitation.change.region) {
             let conflicts = LinkConflicts(
                 local: .init(region: self.regions.name, inventory: self.inventory(survey)),

@@ -14,8 +14,8 @@ extension Node {
             figures.connected = remote.connections.count
             let isFilling = self.regions.fills.isRunning(from: remote.record.name)
             figures.isFilling = isFilling
-            // Report no lag until the region's existing keys have arrived (`FirstFills`), because they can have any
-            // age.
+            // The lag is unknown until the region's existing keys have arrived (`FirstFills`), because they can be of
+            // any age.
             figures.incomingLagMilliseconds =
                 isFilling ? nil : remote.incoming.lagMilliseconds(of: remote.members.map(\.node), at: self.now.instant)
             if remote.connections.isEmpty { figures.roundTripMilliseconds = nil }

@@ -12,7 +12,7 @@ struct LinkStanding {
     var hasMetRegion = false
     /// Whether a member has noticed that this node's disk is an old copy.
     var isDiskBehind = false
-    /// Whether the node has no stored link, has heard that a link works, or has failed to reach any other region.
+    /// Whether the startup wait is over: the node has no link, has heard that one works, or can reach no other region.
     var isSettled: Bool
     /// When the node stops waiting for `isSettled`; nil before the first tick.
     var settleBy: Instant?
@@ -71,8 +71,8 @@ extension Node {
         state.secondAt = self.now.instant
     }
 
-    /// Records a failed dial. A node that can reach no other region accepts writes to the buckets whose home is its
-    /// region, as it does during any network partition.
+    /// Records a failed dial. Once every address of the other regions has failed, the node stops waiting for them, and
+    /// accepts writes to the buckets whose home is its region, as during any network partition.
     mutating func noteUnreachable(_ address: PeerAddress) {
         let state = self.regions
         guard self.isAwaitingLinks else { return }
@@ -90,8 +90,9 @@ extension Node {
         if running.allSatisfy(\.hasLinksOff), running.count >= min(2, members.count) { self.unlinkOwnRegion(.linksOff) }
     }
 
-    /// Marks this region's own record as removed, which its present and future members then learn. The other regions'
-    /// records are not marked, because a region that has not heard of this removal would then treat them as removed.
+    /// Marks this region's own `RegionRecord` as removed, and the members learn this by gossip. The records of the
+    /// other regions stay unmarked: if such marks reached a region that is still linked, it would unlink those regions
+    /// too.
     mutating func unlinkOwnRegion(_ cause: RemovalCause) {
         guard var own = self.regions.own else { return }
         // Members that run an older version cannot decode the other causes.

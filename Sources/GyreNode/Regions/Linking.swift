@@ -53,7 +53,8 @@ extension Node {
     private var objectionToLinks: String? {
         if self.regions.isRemoved { return LinkHello.objection(toRemoved: self.regions.name) }
         if let obstacle = self.linkObstacle { return obstacle }
-        // A new region with a removed home's name would become the home before it has the keys.
+        // Refuse while a bucket's home is a removed region. A new region of that name would become its home while
+        // empty.
         let linked = self.regions.staged.records.filter { !$0.isRemoved }.map(\.region)
         return self.buckets.table.records.compactMap(\.properties.home?.region).first { !linked.contains($0) }.map {
             "a bucket in region \(self.regions.name) still has the removed region \($0) as its home. "
@@ -68,8 +69,8 @@ extension Node {
 
     // MARK: - The handshake
 
-    /// This region's record. A new one gets its identity from the ring, so that members that are invited concurrently
-    /// compute the same identity.
+    /// This region's `RegionRecord`. If there is none yet, its ID is derived from the ring, so that members that are
+    /// invited concurrently compute the same ID.
     private var localRecord: RegionRecord {
         let members = self.membership.members.filter { $0.state != .removed }
         return self.regions.own
@@ -82,7 +83,7 @@ extension Node {
     private func hello(over connection: RemoteConnection, invites: String = "", isNewLink: Bool = false) -> LinkHello {
         let own = self.localRecord
         let access = self.access.spread.table.linkAccess
-        // An older version would accept a new link without the check for conflicts.
+        // Require a format that has the conflict check, because an older version would accept a new link without it.
         let needed = isNewLink && self.checksNewLinks ? max(self.diskFormat, .clusterIdentity) : self.diskFormat
         return LinkHello(
             node: self.me, region: own.name,
@@ -109,7 +110,7 @@ extension Node {
         let state = self.regions
         guard hello.invites.isEmpty else { return self.onInvitation(hello, over: connection) }
         guard connection.survey == nil else { return self.close(connection) }
-        // The member that accepted the link may have crashed before it stored the link.
+        // Learn the link from the remote node, because the member that accepted it may have crashed before storing it.
         let own = self.localRecord
         if state.staged.records.isEmpty, self.linkObstacle == nil,
             hello.table.contains(where: { ($0.name, $0.region, $0.isRemoved) == (own.name, own.region, false) })
@@ -119,7 +120,7 @@ extension Node {
         guard self.admits(hello, over: connection), let remote = state[hello.region] else { return }
         if connection.dialled == nil { self.greet(connection) }
         if let other = remote.connection(to: hello.node), let known = other.hello {
-            // Both connections lead to the same process, and both ends keep the same one.
+            // There are two connections to this node. The tie breakers make both ends close the same one.
             if known.tieBreaker ^ other.tieBreaker < hello.tieBreaker ^ connection.tieBreaker {
                 return self.close(connection)
             }

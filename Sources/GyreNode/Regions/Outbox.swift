@@ -58,14 +58,15 @@ package struct Outbox {
     /// The pages that may have unfinished shipments, in log order.
     private var pages: [Ticket] = []
     private var openComparisonShipments = 0
-    /// For each token, the log position up to which an existing shipment covers all entries. A key that changed many
-    /// times is thus sent once.
+    /// For each token, the log position before which its entries need no shipment, because an existing shipment will
+    /// read a record that includes them. A key that changed many times is thus sent once.
     private var covered: [Token: UInt64] = [:]
 
     private var ready = CircularBuffer<Shipment>()
     /// The keys of the ready shipments that came from the log. Their reads will also see later changes.
     private var readyNames: Set<ObjectName> = []
-    /// How many shipments may still begin in this tick. Cached reads would otherwise occupy the node's thread until all are done.
+    /// How many shipments may still begin in this tick. Without a limit, reads that hit the cache would monopolize the
+    /// node's thread.
     private var allowance = 0
     private var postponed: [Postponed] = []
     /// For each key with a postponed shipment, the position of the earliest log page that waits for it.
@@ -122,7 +123,7 @@ package struct Outbox {
 
     // MARK: - Following the log
 
-    /// Returns true if the log may have new entries, but at most every 25 ms: fewer and larger batches cost clients less.
+    /// Whether to read the log now. It is read at most every 25 ms, because batching disturbs client requests less.
     mutating func pollsLog(_ log: ChangeLogState, at now: Instant) -> Bool {
         let hasNews = self.updatesAtLastPage != log.updates || self.nextPosition < log.extent.end
         guard hasNews, now >= self.nextPageAt else { return false }
@@ -204,8 +205,8 @@ package struct Outbox {
             && self.inFlightBytes + self.pendingReads * self.expectedRecordBytes < Self.inFlightBytesMax
     }
 
-    /// Whether a postponed shipment already covers this one, and holds back the acknowledged log position until it is
-    /// sent.
+    /// Whether this shipment can be dropped, because a postponed shipment of the same key will send its change. That
+    /// shipment must be from the same or an earlier page, so that `acknowledged` cannot pass the change meanwhile.
     private func isRedundant(_ shipment: Shipment) -> Bool {
         guard !self.postponedFrom.isEmpty, shipment.holder == nil, let page = shipment.ticket.page else { return false }
         return self.postponedFrom[shipment.name].map { $0 <= page.position } ?? false

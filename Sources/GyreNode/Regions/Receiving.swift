@@ -41,7 +41,7 @@ extension Node {
     private mutating func merge(_ item: Inbox.Item, hasSegments: Bool = true) {
         self.regions.inbox.beginMerge()
         guard hasSegments else { return self.end(item.arrival, item.place, isMerged: false) }
-        // Check a whole journal first, because merging it might leave siblings. A tail would be refused instead.
+        // Try to replay a whole journal before merging it, which could leave siblings. A tail is replayed if refused.
         if let journal = self.replayableJournal(in: item), !journal.hasTail, self.admits(item) {
             return self.inspect(PendingReplay(item, .beforeMerge(journal)))
         }
@@ -97,8 +97,8 @@ extension Node {
             Admission(
                 target: .region(arrival.tag, place: place), replicas: replicas, localIndex: own, isSloppy: isSloppy,
                 needed: needed, primariesNeeded: 0, deadline: self.now.instant.advanced(by: .seconds(5))))
-        // Replicate the merged local record. The received one may be older than a tombstone, and would reach the other
-        // owners after this node's garbage collection marker.
+        // If the merge changed the record, replicate the local result. The received record may be older than a
+        // tombstone, and could revive the key on owners that have already collected that tombstone.
         guard isSame else {
             return self.store(.update(StorageTag(rawValue: tag), name, .delete(seen: .blind)))
         }
@@ -110,7 +110,8 @@ extension Node {
         if let check = self.regions.checks.removeValue(forKey: tag) { return self.onChecked(check, response) }
         let hasFailed = if case .failed = response { true } else { false }
         if let arrival = self.regions.inbox.arrival(tag) {
-            // The local disk has the record, so a comparison will not send it again.
+            // The other owners depend on this node's hints now, because a comparison sees that this disk has the
+            // record.
             if hasFailed { self.regions.mayOweCopies = true }
             guard !hasFailed, arrival.placesToJoin.contains(place) else {
                 return self.end(arrival, place, isMerged: !hasFailed)

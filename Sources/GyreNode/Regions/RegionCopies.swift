@@ -34,8 +34,8 @@ extension Node {
             known.isAhead(of: hello.incarnations)
         else { return nil }
         let disk = "the disk of \(known.member.name) in region \(remote.record.region) was restored from an older copy"
-        // If another node of that region has stayed connected since this state was reported, only the sender was
-        // restored.
+        // If another node of that region has stayed connected since the sender's last report, that node was not
+        // restored, so only the sender needs to be reset.
         let reportedAt = remote.pingedAt[hello.node]
         let isAlone = remote.connections.contains { open in reportedAt.map { open.openedAt < $0 } ?? false }
         let objection =

@@ -19,7 +19,7 @@ struct RemoteNode: Field, Equatable {
 
     init(_ member: RemoteMember) { self.member = member }
 
-    /// Whether a disk with this history of incarnations lacks state that the remote node has reported before.
+    /// Whether the remote node has reported progress that a disk with these `incarnations` lacks, as an old copy would.
     func isAhead(of incarnations: [NodeIncarnation]) -> Bool {
         guard let index = incarnations.firstIndex(where: { $0.number == self.incarnation }) else {
             return self.incarnation != 0 && incarnations.contains { $0.floor < self.ceiling }

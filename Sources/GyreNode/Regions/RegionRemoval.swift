@@ -3,8 +3,8 @@ import GyreMessages
 
 /// A `gyre region remove` without `--force` that waits to learn whether the region has unsent writes.
 final class RegionRemoval {
-    /// The minimum time between two samples of the region's backlog. A write that is older than this shows as lag, and
-    /// a newer write shows as bytes sent.
+    /// The minimum time between two samples of the region's backlog. It exceeds the tolerated lag, so a write that was
+    /// pending at one sample shows at the next, either as lag or as an increase in the bytes sent.
     static let sampleInterval = TimeSpan.milliseconds(1_200)
     static let samplesMax = 4
     private static let lagToleratedMilliseconds: UInt64 = 1_000

@@ -56,7 +56,8 @@ package enum LinkEffect: Sendable {
 final class RemoteConnection {
     let number: UInt64
     let dialled: PeerAddress?
-    /// A random number. If two nodes have two connections, both keep the one whose numbers combine to the lower value.
+    /// A random number. Of two connections between the same nodes, the one with the lower XOR of both ends' numbers
+    /// stays.
     let tieBreaker: UInt64
     let openedAt: Instant
     var heardAt: Instant
@@ -106,8 +107,8 @@ final class RemoteRegion {
     var comparison = RegionComparison()
     var incoming = IncomingBacklog()
     var figures: LinkFigures
-    /// The earliest time that any connected node of the region reported, as the offset that `ClusterClock.origin`
-    /// computes. It is kept during an outage, and is nil until the region has answered once since this node started.
+    /// The cluster time of the region's connected node whose clock is furthest behind, as the offset that
+    /// `ClusterClock.origin` computes. It is kept during an outage, and is nil until the region first answers.
     private(set) var clockOrigin: Int64?
     var outage: Outage?
     /// When each node of the region last reported its dot ceiling to this process.
@@ -199,8 +200,7 @@ final class RegionState {
     /// The shipment checks in flight, by the tag of their get.
     var checks: [UInt64: ShipmentCheck] = [:]
     var barriers: [Barrier] = []
-    /// The records of the buckets whose home is this region, once a barrier of this node has shown that all regions
-    /// know them.
+    /// The buckets whose home is this region, and for which a barrier of this node has shown that all regions know it.
     var confirmedHomes: Set<BucketRecord> = []
     var sealingTable: CachedSealingTable?
     var flushes: [Flush] = []

@@ -30,7 +30,7 @@ extension Node {
 
     var remoteNodes: [NodeID] { self.regions.remotes.flatMap(\.members).map(\.node) }
 
-    /// `isReachable`, for a node of any region.
+    /// Whether `node` is a reachable member, or a connected node of another region.
     func canTell(_ node: NodeID) -> Bool { self.isReachable(node) || self.regions.connection(to: node) != nil }
 
     /// Why regions and the change feed cannot be used yet; nil if they can.

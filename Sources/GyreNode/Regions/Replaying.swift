@@ -87,7 +87,8 @@ extension Node {
 
     /// Whether the key has a version that the sending region did not write.
     ///
-    /// If it has none, the ordinary merge applies. That also lets the sender's ballots drop a write that has failed.
+    /// If it has none, the record is merged without a replay. The ordinary merge also honors the sender's ballots, and
+    /// so discards any write that has failed in the sending region.
     private func hasOtherWriter(_ local: Siblings, than sender: RemoteRegion) -> Bool {
         let nodes = sender.members.map(\.node) + sender.record.banned
         return local.versions.contains { $0.dot.node.writer(among: nodes) == nil }
@@ -97,9 +98,9 @@ extension Node {
         guard let replay = self.regions.replays.removeValue(forKey: tag) else { return }
         let arrival = replay.item.arrival
         let place = replay.item.place
-        // A replay waits only for a majority, whatever the bucket's W is.
+        // A replay is stored on only a majority of the owners, which may be fewer than the bucket's W.
         if outcome != .known { self.regions.mayOweCopies = true }
-        // The siblings are on W disks, whether or not they could be joined.
+        // The merge has already reached W disks, so it succeeded even if the siblings could not be combined.
         if case .afterMerge = replay.stage { return self.end(arrival, place, isMerged: true) }
         switch outcome {
         case .stored:

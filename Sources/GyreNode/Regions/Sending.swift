@@ -10,7 +10,7 @@ extension Node {
     /// After this many attempts (about 0.3 s), a journal whose entries depend on writes that the receiver lacks is sent
     /// whole.
     private static let gapAttemptsMax = 4
-    /// After this many failed attempts (about 5 s), a record is merged without a replay, because a replay needs a lock.
+    /// After this many failed attempts (about 5 s), the receiver is told to skip the replay, which may lack its lock.
     private static let replayAttemptsMax = 8
     /// After this many failed attempts (about 20 s), a record is left to a comparison.
     private static let attemptsMax = 12
@@ -140,8 +140,8 @@ extension Node {
         if connection.batch.isFull { self.sendBatch(over: connection, to: remote) }
     }
 
-    /// Whether a comparison found this shipment and the key is not an active journal. Sending it whole makes the
-    /// regions equal again.
+    /// Whether a comparison created this shipment, and the key is not a journal that grew recently. The receiver then
+    /// merges the record without a replay, so that both regions store the same bytes again.
     private func isIdleDifference(_ journal: Version?, _ shipment: Shipment) -> Bool {
         guard shipment.ticket.page == nil else { return false }
         guard let added = journal?.lastAddition.milliseconds else { return true }
@@ -166,7 +166,7 @@ extension Node {
             case .everything
             where record.readableBytes >= self.options.regions.pacedBytes && !shipment.hasYielded
                 && !self.isFirstOwner(of: shipment.name):
-                // Let the first owner send it. After a rewrite, all coordinating owners find this gap at once.
+                // Wait for the first owner to send it. After a rewrite, several owners would send the same journal.
                 shipment.hasYielded = true
                 self.postpone(shipment, for: remote, by: WholeTransferPace.arrival, isPaced: true)
                 return nil
@@ -179,8 +179,8 @@ extension Node {
             return !hasJournal || self.maySendWhole(record.readableBytes, shipment, to: remote) ? record : nil
         }
         if journal.entries(after: after) != nil { return record }
-        // For a large journal, first send it without the missing entries. The answer tells how much the other region
-        // has.
+        // For a large journal, first send only the tail that was read. If the other region needs more, its answer says
+        // from which mark.
         if mark.length >= self.options.regions.pacedBytes, !shipment.isMarkReported { return record }
         guard self.maySendWhole(mark.length, shipment, to: remote) else { return nil }
         shipment.after = nil

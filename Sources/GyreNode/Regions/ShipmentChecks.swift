@@ -14,8 +14,8 @@ struct ShipmentCheck {
 /// Prevents sending a write that a higher ballot may still drop, because another region could build on it
 /// (docs/internals/regions.md#replaying-journals).
 extension Node {
-    /// Begins a strict get if the record has a collection that a ballot of this cluster can drop. Returns true if it
-    /// began one.
+    /// Reads the key from a majority if its record has a collection version that a higher ballot of this cluster could
+    /// still discard. Returns true if it began that read, in which case `onChecked` continues the shipment.
     mutating func beginCheck(of record: ByteBuffer, _ shipment: Shipment, for remote: RemoteRegion) -> Bool {
         let bucket = shipment.name.bucket
         guard Siblings.hasBallots(record), let cluster = self.clusterID, self.usesBallots(in: bucket),
@@ -35,7 +35,7 @@ extension Node {
         return true
     }
 
-    /// Sends the record that a majority has accepted, unless it lacks a write that only the local record has so far.
+    /// Sends the record that a majority has accepted. Retries later if it lacks any version in `check.lasting`.
     mutating func onChecked(_ check: ShipmentCheck, _ response: ClientResponse) {
         check.remote.outbox.endRead()
         self.regions.hasWork = true

@@ -42,7 +42,7 @@ package struct WholeTransferPace {
         )
     }
 
-    /// Forgets old transfers, but not while keys are still waiting for their turn.
+    /// Forgets old transfers, but not while the rate limit is delaying keys, which would then count as new.
     package mutating func forgetOldTransfers(at now: Instant) {
         guard now >= self.nextCleanupAt,
             now >= self.nextTransferAt.advanced(by: .seconds(1)) || self.recent.count > 65_536

@@ -6,8 +6,8 @@ import NIOCore
 
 /// A request that arrived before the cluster's first ring was committed.
 struct EarlyRequest {
-    /// The maximum number of requests that wait for the cluster to form. As for other requests, the size of their
-    /// values is accounted for by the listener that received them.
+    /// The maximum number of requests that wait for the cluster to form. No byte limit is needed here, because the
+    /// listener that received a request limits the memory of its values.
     static let countMax = 1_024
 
     let target: ReplyTarget
@@ -71,9 +71,9 @@ extension Node {
 
     /// Whether this node, which has no ring, may form one with another node that has none either.
     ///
-    /// A node that lost its disk belongs to an existing ring, unless the loss happened during formation. A newly formed
-    /// ring would wrongly treat that node's replicas as complete. A node that is configured not to form a cluster
-    /// proposes no ring, but joins a proposal that includes it.
+    /// A node that lost its disk may not, unless the loss happened during formation: it belongs to an existing ring,
+    /// and a new ring would treat its empty replicas as complete. A node that is configured not to form a cluster may
+    /// only join a proposal that includes it.
     func mayForm(with theirs: RingState) -> Bool {
         if !self.identity.mayFound { return self.clusterID != nil && theirs.nextClusterID == self.clusterID }
         if !self.options.membership.formsCluster {

@@ -4,11 +4,12 @@ import GyreRing
 
 /// The rules of a ring change for partitions that have a removed owner (docs/internals/ring.md).
 ///
-/// A future owner that is removed before it has synced still displaces a previous owner. The displaced owner keeps the
-/// partition until the ring has no removed owner, and may be the only node that has an acknowledged write.
+/// If a new owner is removed before it has fetched a partition, the previous owner still loses that partition in the
+/// ring. This *displaced* owner may be the only node that has an acknowledged write, so it keeps its copy until the
+/// ring has no removed owner.
 extension Node {
-    /// The members that are out of the ring but may still have to hand over data. The change needs them only if one of
-    /// its participants was removed.
+    /// The leaving members that own nothing but may still have data, and that the ring change must therefore fetch
+    /// from. Empty unless a participant in the change was removed.
     var awaitedLeavers: [NodeID] {
         guard !self.ringChange.banned.isEmpty else { return [] }
         let participants = self.actingParticipants
@@ -17,7 +18,7 @@ extension Node {
         return leavers.filter { !participants.contains($0) && self.ringChange.whoActs(for: $0) == $0 }
     }
 
-    /// The other nodes that may have kept a partition as displaced owners. A node that is rebuilding has lost such copies.
+    /// The other nodes that may still store a partition as displaced owners. Rebuilding nodes have lost such copies.
     var possibleHolders: [NodeID] {
         let nodes = Set(self.actingParticipants + self.awaitedLeavers).sorted()
         return nodes.filter { $0 != self.me && !self.ringChange.isBanned($0) && !self.isPeerRebuilding($0) }

@@ -153,8 +153,8 @@ struct RingChangeState {
     var staged: RingState
     /// The number of ring states that are being written to disk.
     var keepsInFlight = 0
-    /// Whether the owners may be derived from the member records while the ring version is 0. A node that joins an
-    /// existing cluster must not do that, because the cluster already has a ring.
+    /// Whether this node takes part in forming a cluster, and so may derive the owners from the member records until
+    /// the first ring is committed. False on a node that joins an existing cluster, which already has a ring.
     var isConfirmed = false
     /// Incremented whenever the rings that reads and writes use change.
     var generation: UInt64 = 1
@@ -195,7 +195,7 @@ struct RingChangeState {
     var versions: [NodeID: UInt64] = [:]
     /// The state for replacing a dead node that has the same name as this node.
     var takeover = Takeover()
-    /// After this node's removal, when each peer first confirmed the removal on its current connection.
+    /// The peers that know of this node's removal, and when each first showed that on its current connection.
     var witnesses: [NodeID: Instant] = [:]
     /// The witnesses that still knew of the removal a while later, and so have had time to store it.
     var confirmedWitnesses: Set<NodeID> = []

@@ -173,8 +173,8 @@ extension Node {
             guard let place = self.place(of: old) else {
                 return "\(self.nameOf(old)) does not own any partitions, so it cannot be replaced"
             }
-            // The node that this one already replaces is gone or leaving, so abandoning its position would shrink the
-            // cluster.
+            // Refuse if this node is already replacing a node that is gone or leaving. That node's position would be
+            // left empty, and the cluster would shrink.
             if let first = self.baseOwners.first(where: { $0.place == self.membership.me.placeTaken }),
                 first.place != place, self.membership.record(of: first.node)?.state != .normal
             {

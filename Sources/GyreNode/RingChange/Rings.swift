@@ -209,7 +209,7 @@ extension Node {
     mutating func resumeInRing() {
         let state = self.ringChange.state
         self.adoptClusterID(of: state)
-        // A founder that has the cluster ID may not form another cluster, but it completes this formation.
+        // This founder restarted during formation. Its cluster ID bars it from forming a new cluster, but not this one.
         if state.version == 0, self.clusterID != nil, state.nextClusterID == self.clusterID {
             self.ringChange.isConfirmed = true
         }

@@ -80,7 +80,7 @@ extension Node {
             self.membership.deadTime(of: old, at: self.now.instant) ?? .zero >= span
                 || self.ringChange.takeover.isDead(for: span, by: others, at: self.now.instant)
         else { return }
-        // With no replica to copy, the rebuild would end at once and remove the only node that has the keys.
+        // Do not replace a node that has the only copy of a partition, because the takeover would lose those keys.
         guard self.lastCopies(of: old) == nil else { return }
         // Persist the takeover before announcing it. Otherwise, after a restart, the node would answer for data that it
         // lacks.

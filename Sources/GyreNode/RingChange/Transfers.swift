@@ -46,8 +46,8 @@ extension Node {
             let partition = PartitionID(index: index)
             guard !base.members.isEmpty else { break }
             let before = base.owners(of: partition)
-            // When N changes, the owners that stay compare too. A write that they missed may exist only on departing
-            // owners.
+            // When N changes, the owners that keep the partition fetch it too, because a write that they missed may
+            // exist only on the owners that lose it.
             let gaining = next.owners(of: partition).filter { state.nextReplicas != nil || !before.contains($0) }
             gainedByAll += gaining.count
             guard gaining.contains(self.me) else { continue }
@@ -87,8 +87,8 @@ extension Node {
     func isPeerRebuilding(_ node: NodeID) -> Bool {
         guard let old = self.membership.record(of: node)?.replaces else { return false }
         if let record = self.membership.record(of: old) { return record.state != .removed }
-        // The old ID is marked as removed when the rebuild ends. That needs a member record, so without one, check the
-        // ring.
+        // A finished rebuild marks the old ID's member record as removed. If there is no such record, assume that the
+        // rebuild continues while the ring has the old ID.
         return self.ringChange.state.base.contains { $0.node == old }
     }
 
@@ -99,7 +99,7 @@ extension Node {
         let state = self.ringChange.state
         guard state.version > 0, self.options.trees.isOn, !self.ring.members.isEmpty, !self.draining else { return }
         guard state.next == nil, self.ringChange.staged == state else {
-            // The owners are about to change.
+            // Cancel the handovers, because the owners are about to change.
             self.ringChange.handovers.removeAll { !$0.isRemoving }
             self.ringChange.cleanCount = 0
             return
@@ -191,7 +191,7 @@ extension Node {
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
         range.after = self.ringChange.handovers[index].removedUpTo
         range.countMax = self.options.ringChange.removeMax
-        // Order the listing among the writes, so that every change that it shows has already been reported.
+        // Queue the listing behind pending writes, so that any write that it shows has already set `isSpoilt`.
         range.isOrdered = true
         let tag = self.diskTag(.ring(.listForRemoval(partition: partition)))
         self.store(.list(tag, range))
@@ -333,7 +333,8 @@ extension Node {
     /// Whether enough nodes have stored this node's removal for it to exit.
     ///
     /// A node that has left the ring needs a majority of the owners, because a single witness can lose its disk before
-    /// it tells another node. Any other node was removed by an operator, and its list of owners may be out of date.
+    /// it tells another node. A node that an operator removed needs only one witness, because its list of owners may be
+    /// out of date.
     private var isRemovalConfirmed: Bool {
         let witnesses = self.ringChange.confirmedWitnesses
         let owners = self.baseOwners.map(\.node)

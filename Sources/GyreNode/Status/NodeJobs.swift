@@ -30,7 +30,7 @@ extension Node {
     /// The data that a ring change is moving to and from this node.
     package var transfers: RingReport { self.ringReport() }
 
-    /// Whether this node is currently processing a page of `clear`.
+    /// Whether this node is currently listing, counting or deleting keys for the job `clear`.
     package func isUnderWay(_ clear: ClientJobs.Clear) -> Bool {
         var isFound = false
         self.clears.visit { operation in

@@ -32,8 +32,8 @@ extension Node {
         self.reviewStrictBuckets()
     }
 
-    /// Stores `--strict-redis on` as the cluster's initial setting. An operator's command always writes a counter that
-    /// is at least as large, so a restart with the option never undoes a command.
+    /// Stores `--strict-redis on` as the cluster's initial setting. An operator's command wins over this record,
+    /// because its counter is at least as large, so a restart with the option never undoes a command.
     mutating func storeStrictOption() {
         let setting = self.strictness.record(.redisSetting)
         if setting.counter == 0, self.options.isRedisStrict == true {
@@ -91,8 +91,8 @@ extension Node {
         }
     }
 
-    /// Sends a peer everything that makes buckets strict. This precedes the ring on the connection, so a new node has it before it
-    /// serves its first request.
+    /// Sends a peer the bucket properties and the strictness records. They are sent before the ring, so a new node has
+    /// them before it serves its first request.
     mutating func greetWithStrictness(_ node: NodeID) {
         guard !self.strictness.table.records.isEmpty else { return }
         if !self.buckets.table.records.isEmpty { self.send(node, .buckets(self.buckets.everything(wantsRest: false))) }
