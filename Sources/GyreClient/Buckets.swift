@@ -74,7 +74,7 @@ public struct Bucket: Hashable, Sendable {
 }
 
 extension Bucket {
-    /// Whether the bucket is configured to be strict. Its guarantee may not have begun yet.
+    /// Whether the bucket is configured to be strict, even if its strict guarantee is not in force yet.
     package var isConfiguredStrict: Bool { self.isStrict || self.guarantee?.isWaiting ?? false }
 
     /// Whether the strict guarantee covers a write with this W and PW.

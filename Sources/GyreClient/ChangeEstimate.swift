@@ -42,7 +42,7 @@ package struct ChangeEstimate: Sendable {
         let replicas = Double(status.reports.first?.replicas ?? 0)
         let handing = leaving.map { node -> Double in
             let pace = TransferPace(status.report(of: node))
-            // Keys fall into partitions at random, and an empty one costs nothing.
+            // Estimate the non-empty partitions, as only they take time. Keys fall into partitions at random.
             let filled = slots(node) * (1 - exp(-keys))
             return filled * (replicas + (keys / Double(pace.pageKeys)).rounded(.up)) / Double(pace.handoverSteps)
         }

@@ -9,7 +9,7 @@ package import GyreMessages
 package struct ExpectedCluster: Sendable {
     /// The cluster ID; nil until a node has reported one.
     package private(set) var id: ClusterID?
-    /// The members in the newest report of a founded cluster.
+    /// The members in the newest status report. Reports in which all nodes are still joining are ignored.
     private var members: Set<NodeID> = []
 
     /// Expects the cluster with this ID. If `id` is nil, expects the first cluster that answers.

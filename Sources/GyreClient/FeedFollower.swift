@@ -27,8 +27,8 @@ package struct FeedRead<Change: Sendable>: Sendable {
 ///
 /// A key is read only after its earlier events have been delivered, so its last event has its latest state.
 package struct FeedFollower<Change: Sendable>: Sendable {
-    /// Reads a key. The flag is true if the key is read ahead of the next event. Only the result of such a read may be
-    /// dropped.
+    /// Reads a key. The flag is true for a read-ahead, whose key is not needed for the next event. Only a read-ahead
+    /// may return a nil `change`.
     package typealias Read = @Sendable (FeedName, Bool) async throws(GyreError) -> FeedRead<Change>
 
     /// See `FeedEvent.Kind`.
@@ -140,8 +140,8 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     /// Fetches the open page again after a failure, because different nodes may be up now. The unread keys come first.
     private mutating func renewPage() async {
         guard let open = self.openPage.take() else { return }
-        // A node may have been restored from a copy since the delivered events were logged. This cursor lets it detect
-        // that.
+        // Put the end of the page into the cursor. A node that has been restored from an older copy can then detect
+        // that it lacks events that were already delivered.
         self.request.cursor = self.request.cursor?.withinPage(endingAt: open.end)
         guard let page = try? await self.page(), !page.hasGap, !page.names.isEmpty else { return }
         let unread = Set(open.names.map(\.name))

@@ -34,8 +34,8 @@ extension StatusReport {
 }
 
 extension WallTime {
-    /// Converts this current time to the time at `start`, when a read began. Hash fields are checked against that time,
-    /// because a field that expires later may have received a new TTL since it was read.
+    /// Subtracts the time that has passed since `start`, when a read began. The expiry of hash fields is checked
+    /// against the result, because a field that expires after `start` may have received a new TTL since it was read.
     func rewound(to start: NIODeadline) -> WallTime {
         let elapsed = UInt64(clamping: (NIODeadline.now() - start).nanoseconds / 1_000_000)
         return WallTime(milliseconds: self.milliseconds - min(self.milliseconds, elapsed))

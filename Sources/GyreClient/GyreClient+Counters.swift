@@ -33,7 +33,7 @@ extension GyreClient {
         let result = try await self.apply(.increment(by: change), to: name, quorums, timeout: timeout)
         guard case .incremented(let sum) = result.value else { throw Self.unexpectedResponse }
         let readBelowQuorum = result.readBelowQuorum
-        // The increment is stored. Reporting a failure of this second read would make the caller add it again.
+        // Ignore a failure of this read. The increment is already stored, and an error would make the caller repeat it.
         let latest = readBelowQuorum ? nil : try? await self.count(name, reads: quorums.reads, timeout: timeout)
         // For a strict key, return the sum, which was computed under the key's lock. A later value includes another
         // client's write.

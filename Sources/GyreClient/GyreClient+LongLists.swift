@@ -55,7 +55,8 @@ extension GyreClient {
         }
     }
 
-    /// Stores a long list. Its segment `families` are pinned meanwhile, so that no node deletes their segments.
+    /// Stores a long list. `families` identifies the groups of its segments. They are pinned during the call, so that
+    /// no node deletes the segments as unused.
     ///
     /// First `segments` is called to store the segments on W owners, but at least on a majority. Then `head` is called
     /// to store the list itself.

@@ -77,8 +77,8 @@ extension GyreClient {
     private func fallbackReads(
         after error: GyreError, in bucket: ByteBuffer, _ quorums: WriteQuorums, within time: CallTime
     ) async -> UInt8? {
-        // Fall back after a timeout only if W is explicit. A default write to a hung cluster then fails after one
-        // timeout.
+        // Fall back after a timeout only if the caller gave W as a number. Otherwise every default write to a hung
+        // cluster would wait for a second timeout before it fails.
         let mayHelp =
             quorums.writeCount == nil
             ? error.code == .unavailable && quorums.writes == .standard

@@ -50,7 +50,7 @@ extension GyreClient {
         }
         let report = try await self.freshReport(until: .now() + self.amount(nil))
         if !isForced { try await self.check(together: pending, report) }
-        // A node cannot remove itself, and its peers ignore it once it has been removed.
+        // Ask a node that stays. A node cannot remove itself, and its peers ignore it once it has been removed.
         let remaining = report.members.map(\.record).filter { record in
             record.state != .removed && record.liveness == .alive
                 && !removals.contains { $0.record.node == record.node }
@@ -82,7 +82,7 @@ extension GyreClient {
         }
     }
 
-    /// Refuses a set of removals that a node would refuse partway through.
+    /// Checks all removals in advance, and throws if a node would refuse one of them after applying the others.
     private func check(together removals: [Removal], _ report: StatusReport) async throws(GyreError) {
         if let running = removals.first(where: { $0.record.liveness != .dead }) {
             let isAlive = running.record.liveness == .alive

@@ -80,7 +80,8 @@ private struct UpdateAttempt: Sendable {
     private let writes: ReplicaCount
     private let timeout: Duration?
     private let response: ClientResponse
-    /// Whether reads of the bucket hide siblings, so that a write with a context could hide a concurrent update.
+    /// Whether the write requires an unchanged key. This is needed with `lww`, where reads would hide a concurrent
+    /// update.
     private let isConditional: Bool
 
     init(

@@ -301,10 +301,10 @@ public final class GyreClient: Sendable {
             let request = GetRequest(name: name, reads: .quorum, headOnly: true)
             let read = try await self.readBeforeWrite(request, quorums, within: time)
             let (context, versions) = try Self.found(read.value)
-            // In a strict bucket, this context is not enough for a delete or a collection. A concurrent write can carry
-            // the old contents into a version outside the context. A put hides that version by its timestamp, but a
-            // delete does not, and a collection may be too large to remain as a sibling. A delete must also remove a
-            // failed write that this read has missed and that the node finds under the key's lock.
+            // In a strict bucket, a delete or a write over a collection must replace everything, not only what was
+            // read. A concurrent write can copy the old contents into a new version. A delete would leave that version
+            // visible, and a collection may be too large to remain as a sibling. A delete must also remove a failed
+            // write that this read missed, but that the node finds after locking the key.
             let mustReplaceAll = isDelete || versions.contains { $0.collectionKind != nil }
             guard mustReplaceAll, !read.readBelowQuorum else { return (.given(context), read.readBelowQuorum) }
             let bucket = try await self.bucket(of: name, within: time)

@@ -56,7 +56,7 @@ extension GyreError {
 
     private static func tooLarge(limit: UInt64) -> GyreError {
         guard limit == UInt64(Siblings.siblingsMax) else {
-            // The failure does not carry a unit, but no limit on a number of items is this high.
+            // The failure has no unit. A limit this high must be in bytes, because all limits on counts are lower.
             let unit = limit >= 1 << 20 ? " bytes" : ""
             return GyreError(
                 .tooLarge, "the request exceeds the limit of \(limit)\(unit)",

@@ -149,8 +149,8 @@ package final class NodeConnection {
             }
         connecting.assumeIsolated()
             .whenFailure { error in self.end("cannot connect to \(address.place): \(ErrorText.text(of: error))") }
-        // Capture `self` strongly here and below. One weak reference would permanently slow down its reference
-        // counting.
+        // Capture `self` strongly here and below. A single weak reference would make Swift use slower reference
+        // counting for this object from then on.
         loop.assumeIsolated().scheduleTask(in: timeout) {
             if self.state == .opening { self.end(self.handshakeTimeoutReason) }
             guard self.state == .loggingIn else { return }

@@ -29,7 +29,7 @@ final class NodeLine {
     }
 
     let address: PeerAddress
-    /// Set to nil when the client closes this `NodeLine`, because the calls that then fail say nothing about the node.
+    /// Set to nil when the client closes this `NodeLine`, so that the aborted calls are not logged as node failures.
     var logger: Logger?
     /// Whether the cluster's membership marks the node as dead.
     var isBelievedDead = false

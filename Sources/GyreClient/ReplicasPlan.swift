@@ -72,7 +72,8 @@ extension GyreClient {
 
     /// Starts to change N. When this returns, an owner has recorded the change on disk.
     package func change(replicas count: Int) async throws(GyreError) {
-        // The timeout is long, because the first change of N requires every node to record the format on disk.
+        // The timeout is long, because every node must first record a new format version on disk if N has never
+        // changed.
         guard case .ring = try await self.call(.admin(.ring(.replicas(count))), timeout: .seconds(10)) else {
             throw Self.unexpectedResponse
         }
@@ -85,7 +86,7 @@ extension ReplicasPlan {
     ) throws(RingError) {
         let partitions = Int(status.reports[0].partitionCount)
         let before = Numbers(replicas: Int(buckets.replicas), reads: Int(buckets.reads), writes: Int(buckets.writes))
-        // If nodes have different settings, a client can rely only on the smallest.
+        // If the nodes have different R or W settings, a client can rely only on the smallest.
         func size(_ name: String) -> Int {
             status.reports.map { RingOptions.quorumSize(setting: $0.setting(name), replicas: count) }.min() ?? 1
         }

@@ -379,8 +379,8 @@ package final class RoutedClient {
         let operation = RoutedOperation(request: .admin(.status), deadline: now, completion: { _ in })
         guard let line = self.line(for: operation) else { return }
         self.isRefreshing = true
-        // Set this before the request, so that a failure during the refresh marks the view stale again. The tick limits
-        // the refresh rate.
+        // Set `nextRefresh` before the request, so that it does not overwrite a refresh that `onStale` asks for in the
+        // meantime. Refreshes still happen at most once per tick.
         self.nextRefresh = now + .nanoseconds(self.options.refreshInterval.span.nanoseconds)
         self.askStatus(line, timeout: Self.refreshTimeout) { result in
             self.isRefreshing = false

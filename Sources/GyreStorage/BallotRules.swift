@@ -61,8 +61,10 @@ extension RecordRules {
         return check.isBelowPromise && (check.isProposal || offered > storedBallot) ? .promised : nil
     }
 
-    /// Whether the coordinator may write under this ballot. A plain `SET` has read nothing, and a higher ballot can
-    /// drop it. It must therefore not supersede a version that the higher ballot would have kept.
+    /// Whether the coordinator may write with the ballot of `proposal`, which must exceed the stored ballot.
+    ///
+    /// A plain `SET` has a further condition, because it has not read the key and a higher ballot can later drop it. It
+    /// must not supersede a version that the higher ballot would have kept, or that version would be lost too.
     static func admits(_ proposal: WriteProposal, over siblings: Siblings) -> Bool {
         proposal.ballot > siblings.ballots[proposal.cluster]
             && (!proposal.isPlainSet || siblings.dependsOnly(on: proposal.cluster))

@@ -57,7 +57,7 @@ package enum LogRequest: Sendable {
 
 /// A page of change log entries.
 package struct LogPage: Sendable {
-    /// The names of one commit.
+    /// The names of the objects that one commit changed.
     package struct Entry: Sendable {
         package let position: UInt64
         package let time: WallTime
@@ -106,7 +106,7 @@ extension LogPage.Entry {
 package struct ChangeLog: Sendable {
     /// The maximum number of entries that one request removes.
     package static let trimMax = 1_024
-    /// An entry is closed when it reaches this size.
+    /// When an entry reaches this size, further names go into a new entry.
     private static let entryBytes = 16 << 10
 
     package private(set) var extent: LogExtent

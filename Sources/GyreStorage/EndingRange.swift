@@ -9,7 +9,7 @@ package struct Ending: Hashable, Comparable, Sendable {
     /// Zero for a tombstone, otherwise the earliest expiry among the versions, in milliseconds.
     package let rawValue: UInt64
 
-    /// The sort key of every record that tombstone collection must drop, or whose siblings it must join.
+    /// The sort key of tombstones, and of records whose siblings tombstone collection must merge into one.
     package static let deleted = Ending(rawValue: 0)
     /// The lowest sort key of an object with an expiry.
     package static let firstExpiry = Ending(rawValue: 1)

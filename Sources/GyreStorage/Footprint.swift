@@ -9,7 +9,7 @@ package struct Footprint: Hashable, Sendable {
 
     /// The size of the record, including its whole journal. Zero for a tombstone or an absent record.
     package var bytes: UInt32 = 0
-    /// The type of a large collection.
+    /// The type of the collection. It may be nil for a collection smaller than `largeBytes`.
     package var kind: Collection.Kind?
     /// Whether it is a collection whose journal drops its oldest entries.
     package var isLargeCollection = false
@@ -50,7 +50,7 @@ package struct Footprint: Hashable, Sendable {
         self.kind = version.collectionKind
         guard version.journal != nil else { return }
         self.isLargeCollection = version.isLargeJournal
-        // A tail must yield the same size as the whole journal.
+        // Count the whole journal, so that the size is the same whether the record holds all of it or only a tail.
         let entries = version.value.readableBytes
         let lengthBytes = max(1, (Int.bitWidth - entries.leadingZeroBitCount + 6) / 7)
         self.bytes = UInt32(clamping: record.body.readableBytes - entries - lengthBytes + version.journalBytes)
@@ -59,8 +59,8 @@ package struct Footprint: Hashable, Sendable {
     private mutating func readEnds(_ versions: [Version]) {
         let ends = ([0] + versions.map { $0.expiry?.milliseconds ?? .max }).sorted()
         (self.hasMixedEnds, self.end) = (true, ends[ends.count - 1])
-        // Under the merge rules, a key expires at the expiry of one of its versions and never returns, so bisection
-        // works.
+        // Under the `lww` rules, a key ends when one of its versions expires and does not reappear later. A binary
+        // search over the expiry times therefore finds that moment.
         var (low, high) = (0, ends.count - 1)
         while low < high {
             let middle = (low + high) / 2

@@ -119,7 +119,7 @@ package struct HintTotals: Hashable, Sendable {
 
     package init() {}
 
-    /// Bytes of all hints.
+    /// The total size of all hints in bytes.
     package var bytes: UInt64 { self.backlogs.reduce(0) { $0 &+ $1.bytes } }
 
     /// The backlog of `target`, which may be empty.

@@ -2,8 +2,9 @@ import GyreBase
 package import GyreCausality
 package import NIOCore
 
-/// The rules for journals. If the storage engine keeps earlier entries separately, the stored record and the resulting
-/// record may be tails. If such a result has siblings, the engine must repeat the call with the whole journal.
+/// The rules for journals. A storage engine may keep earlier entries apart from the record, so the stored record and
+/// the result may contain only a tail. If such a result has siblings, the engine must repeat the call with the whole
+/// journal.
 extension RecordRules {
     /// Appends a put to the stored journal. Returns nil unless the journal is the only version and is unchanged since
     /// the writer read it.
@@ -60,7 +61,7 @@ extension ObjectRecord {
             hasExpiry: self.hasExpiry)
     }
 
-    /// The offset of the first journal byte that a read needs, if it precedes this tail. Nil if the tail is enough.
+    /// The journal offset at which a read of `depth` must start, or nil if this record has all the entries it needs.
     package func startMissing(for depth: ReadDepth) -> Int? {
         switch depth {
         case .digest, .head, .headDigest: return nil

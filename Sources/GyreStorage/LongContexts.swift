@@ -3,12 +3,12 @@ package import GyreCausality
 package import NIOCore
 
 extension RecordRules {
-    /// A context with this many entries is *long*. Its key then prefers coordinators that already have an entry in it.
+    /// A causal context with this many entries is *long*. Writes then prefer coordinators that already appear in it.
     private static let longContextEntries = 64
 
     /// The context of an encoded record, or nil if it has fewer than `longContextEntries` entries.
     package static func longContext(of record: ByteBuffer) -> VersionVector? {
-        // Most records are too short to be decoded here. A malformed one is reported by the write itself.
+        // Skip decoding if the record is too short to hold a long context. The write itself reports a malformed record.
         guard record.readableBytes > Self.longContextEntries * MemoryLayout<NodeID>.size,
             let context = try? Siblings.context(of: record)
         else { return nil }

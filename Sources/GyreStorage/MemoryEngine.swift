@@ -122,8 +122,8 @@ package struct MemoryEngine: Sendable {
     /// The number of published batches that wait for `sync`.
     package var publishedBatches: Int { self.published.count }
 
-    /// The first half of a power cut, which `crash` must follow: undoes the published batches after the first `count`.
-    /// Returns the objects that they had changed.
+    /// Undoes the published batches after the first `count`, as a power failure would, and returns the objects that
+    /// they had changed. The caller must call `crash` next.
     package mutating func losePublished(keepingBatches count: Int) -> [ObjectName] {
         var names: [ObjectName] = []
         while self.published.count > count, let undo = self.published.popLast() {
@@ -386,7 +386,7 @@ package struct MemoryEngine: Sendable {
         return ObjectPage(stored, range.countMax, range.bytesMax, range.shape, overBefore: range.overBefore)
     }
 
-    /// Scans all records instead of an index. Staged records are included, because the reply follows the sync.
+    /// Lists tombstones or expired objects by a full scan. It includes staged records, as the reply waits for the sync.
     private func endings(_ range: EndingRange) -> ObjectPage {
         var found: [(ending: Ending, name: ObjectName, stored: StoredRecord)] = []
         var behind: [(ending: Ending, name: ObjectName)] = []

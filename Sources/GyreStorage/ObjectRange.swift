@@ -91,7 +91,7 @@ package struct ListedObject: Sendable {
         }
     }
 
-    /// Bytes of name and record, for limits.
+    /// The size of the name and the record, which counts toward a page's `bytesMax`.
     package var bytes: Int { self.name.bucket.readableBytes + self.name.key.readableBytes + self.record.readableBytes }
 }
 

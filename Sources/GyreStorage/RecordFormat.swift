@@ -9,10 +9,10 @@ package struct ObjectRecord: Sendable {
     /// The size to which a put may grow a record with several siblings. A single value has its own limit. Merges ignore
     /// this limit, so concurrent coordinators can each contribute this much.
     package static let siblingBytesMax = 9 << 20
-    /// A record may always exceed its longest string by this much, so that a small concurrent write does not make a put
-    /// fail.
+    /// A record may always be this much larger than its longest string value. Otherwise a put of a very large string
+    /// would fail because of one small sibling.
     static let besideStringBytesMax = 1 << 20
-    /// A longer record may be stored in a separate value file.
+    /// A record above this size may be stored in a value file instead of in LevelDB.
     package static let largeBytes = 16 << 10
 
     /// Canonical `Siblings` bytes; possibly a slice.
@@ -46,7 +46,7 @@ package enum StoredRecord: Sendable {
     case absent
     /// A record with a valid digest.
     case present(ObjectRecord)
-    /// Bytes that are not a record of that name, or that the disk cannot read.
+    /// The stored bytes are unreadable, or are not a valid record for this name.
     case corrupt
 }
 
@@ -57,7 +57,7 @@ package enum StoredRecord: Sendable {
 package enum RecordFormat {
     /// The version byte.
     package static let version: UInt8 = 0x01
-    /// The bytes before the body.
+    /// The size of the header: the version byte and the digest.
     package static let headBytes = 9
 
     /// Appends the value bytes of `record`.
@@ -81,7 +81,7 @@ package enum RecordFormat {
             let body = reader.readSlice(length: reader.readableBytes), let summary = try? Siblings.peek(body),
             digest == Siblings.hash(body, seed: name.token.rawValue)
         else { return .corrupt }
-        // A journal's digest covers only its mark, so verify the entries against the mark.
+        // A journal's digest covers only its end mark, so the entries must be verified against that mark.
         if summary.hasJournal, let version = Siblings(journal: body)?.versions.first, version.bytesMissing <= 0,
             version.entries(after: .start) == nil
         {
@@ -208,7 +208,8 @@ package struct ObjectCounts: Hashable, Sendable {
 
     /// Updates the counts when `record` replaces `stored`.
     ///
-    /// How a corrupt record was counted is unknown, so its replacement is assumed to be of the same kind.
+    /// If `stored` is corrupt, it is unknown whether it counted as a key or as a tombstone, so the counts stay
+    /// unchanged.
     package mutating func replace(_ stored: StoredRecord, with record: ObjectRecord) {
         switch stored {
         case .corrupt: return

@@ -168,13 +168,14 @@ package enum RecordRules {
         }
     }
 
-    /// The dot that a higher ballot may drop (see `Ballots`). It is nil for a write replayed from another region,
-    /// because the context would still cover that region's writes after the drop.
+    /// The dot to record with the ballot, so that a higher ballot can drop the version (see `Ballots`). It is nil for a
+    /// write replayed from another region, because the context would still cover that region's writes after the drop.
     private static func dotToMark(of version: Version) -> Dot? {
         version.metadata.intent?.has(.replays) == true ? nil : version.dot
     }
 
-    /// Stores the result of an update if it is within the limits. `entry` is what a put has appended to a journal.
+    /// Builds the record and the reply for an update, or refuses it if it exceeds a limit. `entry` is what a put has
+    /// appended to a journal.
     private static func decision(
         for siblings: Siblings, after stored: StoredRecord, _ update: Update, shown: VersionVector, entry: ByteBuffer?,
         name: ObjectName
@@ -206,8 +207,8 @@ package enum RecordRules {
     }
 
     /// Removes the versions that expired before `moment`. If `date` is given, versions written before it are kept.
-    /// Replicas reach the same record whenever they do this, because the expiry is part of the version and the context
-    /// is kept.
+    /// Replicas end up with the same record even if they do this at different times, because the expiry is part of the
+    /// version and the context is kept.
     package static func collect(
         _ stored: StoredRecord, expiredBefore moment: WallTime, datedSince date: WallTime? = nil, retires: Bool = false,
         name: ObjectName
@@ -286,8 +287,8 @@ package enum RecordRules {
         return RecordDecision(.merged(record.digest, clash: result.clashed, change: change), write: record)
     }
 
-    /// Heals a corrupt record whose former contents are still `known`. The merged record is written even if it equals
-    /// `known`.
+    /// Heals a record that is corrupt on disk by merging `incoming` into `known`, an intact copy from the cache. The
+    /// result is written even if it equals `known`.
     package static func restore(_ known: ObjectRecord, _ incoming: ByteBuffer, name: ObjectName) -> RecordDecision {
         let decision = self.merge(.present(known), incoming, name: name, heals: false)
         guard case .merged(let digest, let clash, _) = decision.outcome else { return decision }
@@ -311,7 +312,7 @@ package enum RecordRules {
         siblings.versions.indices.count { siblings.versions[$0].expiry.map { $0 > now } ?? true }
     }
 
-    /// Refuses a put that leaves siblings, exceeds the size limit, and makes the record longer than it was.
+    /// Returns a refusal if a put results in several siblings, exceeds the size limit, and makes the record grow.
     private static func refusal(
         ofSize record: ObjectRecord, _ siblings: Siblings, after stored: StoredRecord, _ update: Update
     )

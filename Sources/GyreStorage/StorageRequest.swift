@@ -59,10 +59,10 @@ package enum ReadDepth: Hashable, Sendable {
     case record
     /// The record, but for a journal only the entries after the mark. A mark of another journal selects no entries.
     case tail(after: JournalMark)
-    /// As `tail(after: .start)`, but a single plain value may be left out, and the digest is then not verified. Such a
-    /// record must never be merged, stored or sent to another replica.
+    /// Like `tail(after: .start)`, but if the record has a single plain value, the value may be omitted and the digest
+    /// unverified. Such a record must never be merged, stored or sent to another replica.
     case head
-    /// As `digest`, but the digest need not be verified.
+    /// Like `digest`, but the engine need not verify the digest against the record.
     case headDigest
 }
 
@@ -73,7 +73,7 @@ package enum MergeKind: Hashable, Sendable {
     /// No client is waiting for it, so other requests may overtake it.
     case background
     /// The record is already durable in the prepared entry of a committed transaction, so the reply need not wait for a
-    /// sync. The reply to any other write means that all earlier `prepared` merges are durable too.
+    /// sync. The merge itself is durable once any later write of another kind has been answered.
     case prepared
 }
 
@@ -145,12 +145,12 @@ package enum StorageRequest: Sendable {
         case presence = 6
         /// Written when the index of tombstones and expiries has been built for a store from an older program.
         case endings = 7
-        /// The Merkle leaves in which each bucket has keys. Valid only for the partitions whose Merkle trees are named
-        /// in this document.
+        /// The Merkle leaves in which each bucket has keys. The document lists the Merkle trees that it was computed
+        /// from, and is valid only for their partitions.
         case bucketLeaves = 8
         /// The users and their permissions.
         case access = 9
-        /// The number of keys and bytes in each bucket. Valid only for the partitions whose trees the document names.
+        /// The number of keys and bytes in each bucket. Valid only for the partitions whose Merkle trees it lists.
         case usage = 10
         /// The linked regions, and each one's position in the change log.
         case regions = 11
@@ -222,7 +222,7 @@ package enum StorageRequest: Sendable {
         }
     }
 
-    /// The object that a client's write, or a replica's copy of it, changes.
+    /// The object that an update, merge, heal or hint write changes. Nil for all other requests.
     package var written: ObjectName? {
         switch self {
         case .update(_, let name, _), .merge(_, let name, _, _, _, _), .heal(_, let name, _): name
@@ -293,7 +293,7 @@ package enum StorageRefusal: Hashable, Sendable {
     /// The stored context already covers the put's dot, so a context was forged. Another coordinator can accept the
     /// put.
     case dotCovered
-    /// The put would add an entry to this long context, which another coordinator may be able to avoid.
+    /// The put would add this node to an already long causal context. A node that is in it should coordinate instead.
     case longContext(VersionVector)
     /// An open transaction appends to the record, which must not change until the transaction ends.
     case prepared
@@ -394,7 +394,7 @@ package struct RecoveredState: Sendable {
     package var buckets: ByteBuffer?
     /// The document `ring`, if there is one.
     package var ring: ByteBuffer?
-    /// The hints found, by target.
+    /// The totals of the stored hints, one for each target node.
     package var hints: [HintBacklog] = []
     /// The document `author`, if there is one.
     package var author: NodeID?

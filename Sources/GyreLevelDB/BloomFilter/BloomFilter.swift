@@ -12,9 +12,9 @@ import GyreBase
 package enum BloomFilter {
     /// The name that is stored with every filter. A change of the format requires a new name.
     package static let name: StaticString = "gyre.bloom.xxh3.v1"
-    /// More probes bring no benefit. A filter that specifies more was not written by Gyre.
+    /// The maximum number of probes, beyond which accuracy does not improve. Gyre never writes a filter with more.
     package static let probesMax = 30
-    /// Smaller filters would answer "maybe" too often.
+    /// The minimum size of a filter. Below it, false positives would be too frequent.
     package static let bitsMin = 64
 
     private static let remix: UInt64 = 0x9E37_79B9_7F4A_7C15

@@ -9,8 +9,8 @@ package struct FilterFigures: Hashable, Sendable {
     package let checks: UInt64
     /// Checks that ruled the key out. Each of them saved the read of a data block.
     package let negatives: UInt64
-    /// Checks that passed during lookups that found nothing. This is an estimate, because concurrent lookups may count
-    /// each other's checks.
+    /// Checks that reported a possible match for a key that was absent. This is an estimate, because concurrent lookups
+    /// may count each other's checks.
     package let falsePositives: UInt64
 }
 

@@ -7,7 +7,7 @@ import NIOCore
 /// These names have their own `RecordSlab`, so a scan of missing keys evicts no record. Within that slab, a name that
 /// is looked up repeatedly outlives those that are looked up once.
 struct AbsentKeys: ~Copyable {
-    /// A smaller record cache remembers no absent keys.
+    /// A record cache below this size does not remember absent keys.
     private static let cacheBytesMin = 128 << 10
     /// Room for about 40,000 short names. Every write searches this slab, so its table should stay small.
     private static let bytesMax = 4 << 20

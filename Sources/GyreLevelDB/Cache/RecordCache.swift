@@ -19,8 +19,8 @@ package struct CacheFigures: Sendable {
 /// only committed records. A reader may add what it found in LevelDB, unless the writer has since changed a name with
 /// the same low token bits.
 ///
-/// Sendable: one lock protects the state. It is held while entries are evicted and while at most 16 KiB are copied, or
-/// sixteen times as much if eviction moves recently read entries to the front of the `RecordSlab`.
+/// Sendable: one lock protects the state. It is held only to evict entries and to copy them. An entry has at most 16
+/// KiB, and an eviction copies at most 16 entries within the `RecordSlab`.
 final class RecordCache: Sendable {
     /// The result of a cache lookup.
     enum Look {

@@ -35,7 +35,7 @@ struct RecordSlab: ~Copyable {
         static let wanted: UInt8 = 4
     }
 
-    /// Larger entries are not cached, because one of them would evict a hundred others.
+    /// Entries above this size are not cached, because each would evict about a hundred typical entries.
     static let entryBytesMax = 16 << 10
     /// Limits the number of entries, so that the table of a small slab can index all of them.
     private static let entryBytesMin = 96
@@ -66,7 +66,7 @@ struct RecordSlab: ~Copyable {
     init(bytesMax: Int) {
         let bytesMax = min(bytesMax, 16 << 30)
         var places = 1
-        // The table is resident from the start, so a large cache sizes it for a larger average record.
+        // The whole table uses memory from the start, so a large cache gets fewer slots per byte than a small one.
         while places < max(min(bytesMax / 64, 1 << 20), bytesMax / 512) { places *= 2 }
         let capacity = bytesMax < 4 << 10 ? 0 : (bytesMax - places * 8) & ~7
         self.capacity = capacity

@@ -104,8 +104,8 @@ package final class DataDirectory: Sendable {
         switch (noted, hasStore) {
         case (let noted?, true): (self.origin, self.identity) = (.kept, noted.settled(name))
         case (let noted?, false) where noted.isPending:
-            // This identity never had a store, so it has issued no dot. Generating another would lose track of which
-            // node it replaces.
+            // This identity never had a store, so it has issued no dot and is safe to keep. A new identity would lose
+            // the ID of the node that this one replaces.
             self.origin = noted.replaces.map { .storeWasLost(previous: $0) } ?? .created
             self.identity = noted.settled(name)
         case (let noted?, false):

@@ -14,7 +14,7 @@ enum Files {
                 name.withMemoryRebound(to: CChar.self, capacity: 256) { fstatat(dirfd(directory), $0, &status, 0) }
             }
             guard found == 0, status.st_mode & S_IFMT == S_IFREG else { continue }
-            // A file may have holes.
+            // A sparse file occupies less disk space than its length.
             sum += min(UInt64(clamping: status.st_size), UInt64(clamping: status.st_blocks) * 512)
         }
         return sum

@@ -31,7 +31,7 @@ package final class CollectionSizes: Sendable {
 
     /// The maximum ratio of a collection's measured size to the size of its record.
     package static let factorMost = 4
-    /// After this many nanoseconds, a changed collection is measured again, however small it was.
+    /// After this many nanoseconds, a changed collection is measured again even if it was far below the limit.
     private static let ageMost: Int64 = 60_000_000_000
     /// The pause after a measurement, as a multiple of the time that it took.
     private static let restFactor: Int64 = 20

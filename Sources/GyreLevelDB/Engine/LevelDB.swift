@@ -167,12 +167,12 @@ final class LevelDB: @unchecked Sendable {
         if let environment = self.environment { gyre_log_env_set_waits(environment, false) }
     }
 
-    /// Turns the throttling of the compaction thread off (`isBehind`) or on. Thread-safe.
+    /// Disables the throttling of the compaction thread if `isBehind` is true, and enables it otherwise. Thread-safe.
     func setTablesBehind(_ isBehind: Bool) {
         if let environment = self.environment { gyre_log_env_set_behind(environment, isBehind) }
     }
 
-    /// The bytes that the running compaction has written. It will free that space again when it removes its input.
+    /// The bytes that the running compaction has written. At least as much is freed when it deletes its input.
     var mergedBytes: UInt64 { self.environment.map { gyre_log_env_merged_bytes($0) } ?? 0 }
 
     /// The number of tables in level 0 that await compaction.

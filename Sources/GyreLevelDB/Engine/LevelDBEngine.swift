@@ -120,8 +120,8 @@ package final class LevelDBEngine: Sendable {
         self.cache.copy(name, into: &buffer)
     }
 
-    /// Whether nothing is stored under a name; false if that cannot be determined. It blocks for a disk read on the
-    /// calling thread, and leaves a short record, or its absence, in the cache.
+    /// Returns true if no record is stored under `name`, and false if there is one or the lookup fails. It may block on
+    /// the disk. The result is added to the cache unless the record is large.
     package func lacksRecord(of name: ObjectName) -> Bool {
         var scratch = ByteBuffer()
         // An error is left to the ordinary read that follows.
@@ -132,8 +132,10 @@ package final class LevelDBEngine: Sendable {
     }
 
     /// Like `read`, but uses the record cache. Returns nil if the record, or the requested part of its journal, exceeds
-    /// `bytesMax` bytes. `isOneOfMany` marks one of many concurrent lookups, which also returns nil if it needs much
-    /// memory.
+    /// `bytesMax` bytes.
+    ///
+    /// Pass `isOneOfMany` when many lookups run concurrently. To limit memory, the result is then also nil if the
+    /// record exceeds `Lookups.recordBytesMax` or needs separately stored journal entries.
     func readThrough(
         _ name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer, isOneOfMany: Bool = false,
         bytesMax: Int = .max
@@ -228,7 +230,7 @@ package final class LevelDBEngine: Sendable {
 
     // MARK: - Figures
 
-    /// Objects with at least one value.
+    /// The number of objects with at least one value.
     package var keyCount: UInt64 { self.counters.keys.load(ordering: .relaxed) }
 
     /// The current statistics. This scans the directory to add up the file sizes.

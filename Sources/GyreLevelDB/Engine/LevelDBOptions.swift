@@ -70,8 +70,9 @@ package struct LevelDBOptions: Sendable {
     package var commitMax = 4_096
     /// A commit accepts no further requests once its records reach this size. A whole commit goes into one table.
     var commitBytesMax = CommitWriter.commitBytesMax
-    /// Whether the writer waits while tables pile up in level 0. Small tables are produced faster than `TablePace` can
-    /// throttle them, and compacting twelve of them with level 1 would exceed the disk space reserved for compaction.
+    /// Whether the writer pauses while tables pile up in level 0. This is set on small disks, where tables are small
+    /// and are produced faster than `TablePace` can react. Compacting twelve of them with level 1 would exceed the disk
+    /// space reserved for compaction.
     var waitsForMerges = false
 
     /// Whether records larger than `storeBytesMax` are stored in value files. `LevelDBEngine.keepValueFiles` enables
@@ -79,8 +80,8 @@ package struct LevelDBOptions: Sendable {
     package var keepsValueFiles = false
     package var storeBytesMax = ObjectRecord.largeBytes
 
-    /// A request that reads, writes or removes more bytes of a record is *long*. Separate threads do that work, so that
-    /// it does not delay the writer or the reader.
+    /// A request is *long* if it reads, writes or removes more than this many bytes of a record. Separate threads do
+    /// that work, so that it does not delay the writer or the reader.
     package var shortBytesMax = 2 << 20
 
     /// The maximum total size of the keys and values of all hints. Further hints are refused.

@@ -46,8 +46,8 @@ final class Mailbox: @unchecked Sendable {
     private static let sharedFor: Int64 = 100_000_000
     /// The prepared result for the first of the consumer's `PostponedWrites`.
     private var longWrite: LongWrite?
-    /// Whether the consumer has postponed a background request. It then takes further pieces only to reach a merge,
-    /// because a locked read may be waiting for that merge.
+    /// Whether the consumer has postponed a background request. If so, it takes more background requests only if they
+    /// include a merge, because a read that holds a lock may be waiting for that merge.
     private var hasPostponedBackground = false
     private var isAbandoned = false
     private var isClosed = false
@@ -124,8 +124,8 @@ final class Mailbox: @unchecked Sendable {
             if isLate { return .deadline }
             isLate = self.wait(for: 1, until: deadline)
         }
-        // If there are few clients, the others are probably waiting for this transaction's locks, so waiting would not
-        // grow the batch.
+        // Do not delay a transaction record if there are few clients. The other clients are probably waiting for the
+        // transaction's locks, so the batch would not grow.
         var enough = if enough <= 3, case .transactions? = self.waiting.first { 0 } else { enough }
         // Merges of the kind `MergeKind.prepared` need no fsync, so batching them gains nothing.
         if self.waiting.arePreparedMerges(in: self.waiting.indices) { enough = 0 }
@@ -224,7 +224,8 @@ final class Mailbox: @unchecked Sendable {
     }
 
     private func movePiece(into requests: inout [StorageRequest]) {
-        // Include the small writes that waited behind this piece. Otherwise a busy object would never leave the lane.
+        // Also take the small writes queued behind this piece. Otherwise writes to a busy object would use the large
+        // lane forever.
         self.large.movePiece(into: &self.piece, weightMax: 0) { $0.writtenBytes < StorageRequest.largeBytes ? 0 : nil }
         for request in self.piece {
             guard let name = request.written, let count = self.largeNames[name] else { continue }

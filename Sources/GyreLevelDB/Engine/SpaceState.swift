@@ -11,7 +11,7 @@ import Synchronization
 struct SpaceState {
     /// The compaction policy, as pure functions.
     enum Rule {
-        /// Less garbage than the size of a memtable does not justify a round.
+        /// The minimum amount of garbage that justifies a round. It equals the size of a memtable.
         static let garbageMin: Int64 = 8 << 20
 
         /// Whether a round is due, given the bytes of all tables and of the live data.
@@ -51,9 +51,9 @@ struct SpaceState {
     /// The interval between flushes on a full disk, with and without ongoing writes.
     private static let flushInterval: Int64 = 3_000_000_000
     private static let idleFlushInterval: Int64 = 60_000_000_000
-    /// No round begins if more bytes are written between two checks, because LevelDB then compacts by itself.
+    /// No round begins if more than this was written since the last check, because LevelDB then compacts by itself.
     private static let calmBytes: Int64 = 1 << 20
-    /// This much free space lasts for several seconds at any write rate.
+    /// With this much free space, freeing value files can wait: the space lasts several seconds at any write rate.
     private static let plentyBytes: UInt64 = 8 << 30
 
     private let engine: LevelDBEngine

@@ -222,8 +222,9 @@ package final class StorageThreads: Sendable {
 
     /// Whether more writes would make the next compaction of level 0 too large.
     ///
-    /// A range compaction keeps compacting level 0 while new tables have ever higher keys, as transaction records do.
-    /// Level 1 is not compacted meanwhile, so only pausing the writer stops its growth.
+    /// A range compaction stays on level 0 as long as each new table has higher keys than the last, which transaction
+    /// records cause. Each pass adds to level 1, which is not compacted meanwhile. Only pausing the writer stops that
+    /// growth.
     private var areMergesBehind: Bool {
         let database = self.engine.database
         if self.engine.options.waitsForMerges, database.levelZeroTables > TablePace.levelZeroCalm { return true }
@@ -347,7 +348,7 @@ package final class StorageThreads: Sendable {
         return try? self.engine.readThrough(name, depth, scratch: &scratch, isOneOfMany: true)
     }
 
-    /// Reports the bytes of records that were just handed over, and waits until further ones may be read.
+    /// Reports to `mayRead` the size of the records just delivered, and waits until it allows more reads.
     private func awaitConsumer(ofBytes bytes: Int) {
         var bytes = bytes
         while !self.mayRead(bytes), !self.isClosing.load(ordering: .relaxed) {
@@ -356,8 +357,8 @@ package final class StorageThreads: Sendable {
         }
     }
 
-    /// Executes a read. Returns nil if it needs more than `bytesMax` bytes of one record or of journal entries. A read
-    /// of a view's data returns nil under any limit.
+    /// Executes a read. Returns nil if it needs more than `bytesMax` bytes of one record or of journal entries. Reads
+    /// of a view's data also return nil, unless `bytesMax` is `Int.max`.
     private func outcome(
         of request: StorageRequest, _ scratch: inout ByteBuffer, bytesMax: Int
     ) throws(StorageFailure) -> StorageOutcome? {
@@ -371,7 +372,7 @@ package final class StorageThreads: Sendable {
             return try self.engine.list(range, within: limits)
         case .view(_, let number, let request):
             switch request {
-            // Writes are paused until the view is open, so this must not wait behind the reads of another backup.
+            // Open a view at once, not behind another backup's reads, because writes are paused until it is open.
             case .open, .close: break
             case .list, .read, .storedPartitions, .hintedPartitions, .transactions: if bytesMax < .max { return nil }
             }

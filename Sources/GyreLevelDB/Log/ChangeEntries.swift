@@ -9,7 +9,8 @@ extension CommitWriter {
         return log.write(request) { self.removeChanges(in: $0) }
     }
 
-    /// Removes the change log entries in `range`. It uses a scan, which also finds the entries after a damaged one.
+    /// Removes up to `ChangeLog.trimMax` change log entries in `range`, and returns the position up to which the log is
+    /// now removed. It uses a scan, which also finds the entries after a damaged one.
     private mutating func removeChanges(in range: Range<UInt64>) -> UInt64 {
         var (count, end) = (0, range.lowerBound)
         // Every entry in the range is obsolete, so a failed scan can only leave some of them on the disk.

@@ -14,7 +14,7 @@ struct CommitPace {
     private static let restFactor: Int64 = 3
     /// The cap on a measured interval. An idle period says nothing about the write rate during a burst.
     private static let periodMax: Int64 = 20_000_000
-    /// Each commit moves the moving averages by `1 / weight` of the difference.
+    /// Each commit contributes `1 / weight` to the exponential moving averages.
     private static let weight: Int64 = 16
     /// Up to this average batch size, in units of 1/1024, the writes are assumed to come from a single client.
     private static let aloneMost: Int64 = 1_088
@@ -35,8 +35,8 @@ struct CommitPace {
         self.writes += (Int64(min(writes, 1 << 20)) * 1_024 - self.writes) / Self.weight
     }
 
-    /// The batch size at which a commit begins at once. It follows the recent average, because a batch of that size may
-    /// already contain a write from every client.
+    /// The number of waiting writes at which a commit begins without delay. It is the recent average batch size,
+    /// because a batch of that size may already contain a write from every client.
     var enough: Int { max(2, min(Self.enoughMost, Int((self.writes + 512) / 1_024))) }
 
     /// The earliest time at which the next commit should begin. It is in the past if there is no reason to wait.

@@ -19,13 +19,13 @@ package struct CommitWriter: ~Copyable {
     var offer: PreparedWrite?
     /// Requests that exceed `shortBytesMax` and are prepared on another thread, and the requests that wait for them.
     private(set) var postponed = PostponedWrites()
-    /// The prepared result for the next request, which had been postponed.
+    /// The result that another thread has prepared for a postponed request. That request is executed next.
     private(set) var longWrite: LongWrite?
     private let postponesLongWrites: Bool
     /// Whether the current request has turned out to exceed `shortBytesMax`.
     private var isPostponing = false
-    /// Journals whose runs (separately stored entries) the current commit has changed. LevelDB lacks these changes so
-    /// far.
+    /// The journals whose runs (separately stored entries) the current commit has changed. These changes are not in
+    /// LevelDB yet.
     var runsChanged: Set<ObjectName> = []
     /// The index of deleted and expiring objects, ordered by time.
     var endings = ExpiryIndex()
@@ -137,7 +137,7 @@ package struct CommitWriter: ~Copyable {
         let awaitsSync = self.awaitsSync(requests, in: start..<index)
         guard self.batch.count > 0 else {
             self.values.end()
-            // A request may have changed nothing only because an unsynced merge has already stored its record.
+            // The batch may be empty because an earlier, unsynced merge stored the same record. It still needs a sync.
             if awaitsSync { try self.sync() }
             return index
         }
@@ -194,7 +194,7 @@ package struct CommitWriter: ~Copyable {
         return true
     }
 
-    /// Returns the minimum duration of the last commit in nanoseconds. See `TablePace.takeDelay`.
+    /// Returns the nanoseconds that the last commit must take in total, to slow down writes. See `TablePace`.
     mutating func takeDelay() -> Int64 { self.tablePace.takeDelay() }
 
     /// Syncs all unsynced writes. An empty synced write suffices to make LevelDB sync its log.

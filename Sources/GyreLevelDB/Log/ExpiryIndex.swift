@@ -73,8 +73,8 @@ struct ExpiryIndex {
             // Only a corrupt key fails to decode, and it carries no usable information.
             guard let (ending, name) = try? StorageKey.ending(from: ByteBuffer(bytes: key)) else { return .next }
             if first == nil { first = ending }
-            // A tombstone scan resumes at the last object of the previous page, which is outside the range but does not
-            // end it.
+            // A tombstone scan starts at the last object of the previous page. That object is outside the range, so it
+            // is skipped and the scan continues.
             guard range.contains(name, ending) else {
                 guard ending != .deleted else { return .next }
                 behind = EndingPlace(ending, name)
@@ -158,10 +158,12 @@ extension CommitWriter {
         return .listed(page)
     }
 
-    /// Lists objects. An ordered listing, such as the periodic scan of the whole store, also adds missing index
-    /// entries. These are the entries that an older version omitted, and those of collections for which
-    /// `Siblings.hideNumbers` is true. Indexing such collections when they are written would cost an index update on
-    /// every write.
+    /// Lists objects. An ordered listing, such as the periodic scan of the whole store, also adds missing entries to
+    /// the expiry index.
+    ///
+    /// An entry is missing if an older version of Gyre wrote the object. Collections that keep the counter states of
+    /// removed members (`HiddenNumbers`) are also indexed only here, because otherwise each write to them would have to
+    /// update the index.
     mutating func list(_ range: ObjectRange) throws(StorageFailure) -> StorageOutcome? {
         guard range.isOrdered else { return try self.engine.list(range, within: ListingLimits()) }
         var limits = ListingLimits(runBytesMax: self.shortBytesMax)

@@ -56,11 +56,11 @@ enum LogTail {
         /// The count in the write's `UnsyncedMarker`, if it has one.
         let unsyncedChanges: UInt64?
 
-        /// Whether this write began after the change with the sequence number `change` was synced. That number is nil for
-        /// the first change of a log.
+        /// Whether this write began after the change with the sequence number `change` was synced. Pass nil for the
+        /// first change of a log, whose number is unknown.
         func followsSync(ofChange change: UInt64?, logBytes: Int) -> Bool {
             guard let change else { return self.unsyncedChanges == nil }
-            // The changes in between take at least one byte each.
+            // Reject an implausible number: each change takes at least one byte of the log.
             guard self.number >= change, self.number - change <= UInt64(logBytes) else { return false }
             guard let unsyncedChanges = self.unsyncedChanges else { return true }
             return self.number - change > unsyncedChanges
@@ -96,7 +96,7 @@ enum LogTail {
         switch bytes.withUnsafeBytes({ self.verdict(on: $0) }) {
         case .ends(let position): end = position
         case .damaged(let position):
-            // LevelDB treats a record with zero length and type as preallocated space, and silently skips its block.
+            // LevelDB reports corruption itself, but silently skips a record whose length and type are zero.
             guard bytes.dropFirst(position + 4).starts(with: [0, 0, 0]) else { return 0 }
             throw FileError("recover", path, because: "the log is corrupt: synced writes at byte \(position) are lost")
         }

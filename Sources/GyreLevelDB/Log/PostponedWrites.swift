@@ -14,10 +14,11 @@ struct PostponedWrites {
     /// The objects whose later writes must wait only if they are background merges.
     private var backgroundNames: Set<ObjectName> = []
 
-    /// Whether `request` must wait. A background request runs after all requests that were queued before it.
+    /// Whether `request` must be postponed too. A background request runs after all requests that were queued before
+    /// it.
     ///
-    /// A background merge waits only for writes to its own object, because locked reads of a strict key wait for the
-    /// merge.
+    /// Background merges are the exception: they wait only for writes to the same object. A read that holds the lock of
+    /// a strict key may be waiting for such a merge.
     func blocks(_ request: StorageRequest) -> Bool {
         guard !self.requests.isEmpty else { return false }
         if request.isBackground, !request.isMerge { return true }
@@ -26,7 +27,7 @@ struct PostponedWrites {
     }
 
     mutating func append(_ request: StorageRequest) {
-        // Clients may overtake a background request until its preparation begins.
+        // Only the first request is being prepared. Client writes may still overtake later background requests.
         if self.requests.isEmpty || !request.isBackground {
             self.names.formUnion(Self.names(changedBy: request))
         } else {

@@ -36,7 +36,7 @@ struct TablePace {
         return bytesPerSecond > self.bufferBytes / Self.bufferSeconds || self.tables > Self.levelZeroCalm
     }
 
-    /// The minimum duration of the most recently counted commit, in nanoseconds.
+    /// Returns the nanoseconds that the last commit must take in total, so that compaction can catch up, and resets it.
     mutating func takeDelay() -> Int64 {
         defer { self.delay = 0 }
         return self.tables >= 7 ? min(self.delay, Self.delayMax) : 0

@@ -49,8 +49,9 @@ extension LevelDBEngine {
         return stored
     }
 
-    /// Prepends the runs from `start` on to `tail`. Returns nil if runs are missing or invalid. Only a whole journal is
-    /// verified here, so a caller that reads a part must check it against its own mark.
+    /// Returns `tail` with the journal's earlier entries, from the offset `start` on, read from its runs. Returns nil
+    /// if runs are missing or invalid. The checksum is verified only for a whole journal, so a caller that reads a part
+    /// must verify that part against a mark.
     func completed(_ tail: ObjectRecord, of name: ObjectName, from start: Int, in view: StoreView? = nil)
         throws(StorageFailure) -> ObjectRecord?
     {

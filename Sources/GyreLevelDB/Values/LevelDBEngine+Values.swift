@@ -102,13 +102,13 @@ extension LevelDBEngine {
         return isIntact && isDecodable ? places : nil
     }
 
-    /// Frees the disk space of replaced and removed large records. With `mayWait`, some files are deferred to the next
-    /// call.
+    /// Frees the disk space of replaced and removed large records. With `mayWait`, a file that has just lost more than
+    /// half of its data is left for the next call.
     func sweepValues(mayWait: Bool = true) throws(StorageFailure) {
         for (number, lost) in self.values.due() {
             // Without the complete index, any part of the file may still be in use.
             guard let living = try self.places(inFile: number) else { continue }
-            // A view that is opened after this check refers only to places that are in `living`.
+            // Skip a file that an open view may read. A view opened later can refer only to places in `living`.
             if self.values.isPinned(number) {
                 self.values.putOff(number)
                 continue

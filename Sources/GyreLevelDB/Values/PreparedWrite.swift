@@ -45,8 +45,8 @@ struct WritePreparer: ~Copyable {
     /// not delay syncs of the log.
     mutating func prepare(_ requests: [StorageRequest], isSteady: Bool) throws(StorageFailure) -> [Int: PreparedWrite] {
         guard self.engine.keepsValueFiles else { return [:] }
-        // If commits are not synced, the writer finishes smaller writes at once, whereas here they would wait for an
-        // fsync.
+        // Preparing a write includes an fsync. If commits are not synced, that wait is worthwhile only for very large
+        // writes.
         let least =
             self.engine.options.durability == .always ? StorageRequest.largeBytes : StorageRequest.largePieceBytes
         var prepared: [Int: PreparedWrite] = [:]

@@ -21,7 +21,7 @@ struct ObsoleteEntries {
         }
         let start = old.journalStart.length
         guard let next, Siblings.isTail(next.body) else {
-            // A scan beyond the last run could have to skip all the deleted runs of an earlier journal.
+            // End the range at the last run. Scanning further could step over many deleted runs of an earlier journal.
             self.range = start..<start + max(0, old.bytesMissing)
             self.endsJournal = true
             return

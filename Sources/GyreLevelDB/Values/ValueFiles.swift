@@ -50,7 +50,7 @@ final class ValueFiles: Sendable {
             self.files.state.withLock { $0.pins[id] = nil }
         }
 
-        /// Ends the protection of files that do not exist yet.
+        /// Restricts the pin to the files that exist now, so that space can be freed in files created later.
         func limitToExistingFiles() {
             self.files.state.withLock { state in
                 let last = state.last
@@ -61,7 +61,7 @@ final class ValueFiles: Sendable {
 
     /// A new file is started when the current one reaches this size.
     private static let fileBytesMost: UInt64 = 64 << 20
-    /// This much garbage in a file is freed at once. Less is freed only when the file has stopped gaining garbage.
+    /// A file with this much garbage is swept at once. With less, the sweep waits until the garbage stops growing.
     private static let garbageMost: UInt64 = 4 << 20
     /// The number of files that one sweep examines, in addition to the deferred files.
     private static let filesPerSweep = 8
