@@ -78,7 +78,8 @@ package struct Node: ~Copyable {
     let exchanges: Exchanges<Node>
     let repairs: Repairs<Node>
     var heals: SlotTable<HealOperation>
-    /// The keys whose corrupt records are being replaced on disk. A second heal could renew the author ID needlessly.
+    /// The keys whose corrupt records are being replaced on disk. They are tracked because a second replacement of the
+    /// same record could change the author ID needlessly.
     var healedKeysInFlight: Set<ObjectName> = []
     let cuts: BackupCuts<Node>
     let regions: RegionState
@@ -151,7 +152,7 @@ package struct Node: ~Copyable {
         self.clocks = Clocks(of: me.node, at: now, expiryDelay: options.deletion.expiryDelay)
         self.dots = DotSource(
             author: recovered.author ?? me.node, floor: recovered.counterFloor, block: options.leaseBlock)
-        // Each incarnation differs from the previous one in its dot counter floor or in its start time.
+        // The hash is unique to this run of the node, because the dot counter floor or the start time differs each run.
         let incarnation = StableHash.xxh3(recovered.counterFloor, seed: now.wall.milliseconds)
         self.regions = RegionState(
             regionDocument, incarnation: incarnation, floor: recovered.counterFloor, options: options.regions)
@@ -433,7 +434,7 @@ package struct Node: ~Copyable {
         self.noticeExpired()
         self.closeOpenPromises()
         self.continueUsage()
-        // This must precede `tombstones.onTick`, whose markers must follow the records sent to other regions.
+        // This must precede `tombstones.onTick`, so that records reach other regions before a round's marker.
         self.continueRegions()
         self.tombstones.onTick(&self)
         guard self.now.instant >= self.membershipTick else { return }

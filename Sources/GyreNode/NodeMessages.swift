@@ -55,7 +55,7 @@ package enum NodeInput: Sendable {
     case room(DiskRoom)
     /// A timer tick. The shell should send it about every `NodeOptions.tickInterval`.
     case tick
-    /// Enables events for all changes and expiries for the given duration.
+    /// Makes the node report every change and expiry as a `NodeEvent`, for the given duration.
     case notify(TimeSpan)
     /// Turns the events `stored` and `expired` on or off for client-side caching.
     case reportStored(Bool)
@@ -85,7 +85,7 @@ package enum NodeEffect: Sendable {
     case store(StorageRequest)
     /// Store the members on disk for the next start. If this write is lost, the node learns them again.
     case persist([MemberRecord])
-    /// Record in the node's identity which node it replaces (nil for none), before performing any later effect.
+    /// Store in the data directory which node this one replaces (nil for none), before performing any later effect.
     case notePlace(of: NodeID?)
     /// Record in the data directory that opening it requires this format version, before performing any later effect.
     case keepFormat(FormatVersion)
@@ -152,7 +152,7 @@ package enum NodeEvent: Hashable, Sendable {
     /// The local record of a key has changed and now has this digest. Reported after `NodeInput.reportStored`.
     /// `unindexedExpiry` is the expiry time of a key with siblings, for which there may be no `expired` event.
     case stored(ObjectName, digest: UInt64, unindexedExpiry: WallTime?)
-    /// The name of another region, and a human-readable message about it.
+    /// A message for the operator about another region. The values are the region's name and the text.
     indirect case region(String, String)
     /// A region was linked or removed, or an attempt to link one has ended.
     indirect case linkChanged(LinkChange)

@@ -63,8 +63,8 @@ package struct NodeOptions: Sendable {
     package var requestLogMax = 16_384
     /// How long a finished write is remembered.
     package var requestLogAge = TimeSpan.seconds(10)
-    /// A forwarded request is resent once, after half its timeout. This is the longest delay before a write is resent,
-    /// so that its coordinator still recognizes it as a duplicate.
+    /// The longest delay before a forwarded write is resent. A forwarded request is resent once, after half its
+    /// timeout, but a write must be resent while its coordinator still recognizes it as a duplicate.
     package var resendMost = TimeSpan.milliseconds(500)
     /// How long a node may write an object after reading it under a lock.
     package var lockLease = TimeSpan.milliseconds(1_500)
@@ -101,7 +101,7 @@ package struct NodeOptions: Sendable {
     package var spreadInterval = TimeSpan.seconds(10)
     /// The minimum access mode that this node enforces, regardless of the cluster's mode.
     package var leastAccess = AccessMode.off
-    /// Whether users may authenticate with a certificate, so that a user without a secret can log in.
+    /// Whether users may authenticate with a certificate. If so, a user can log in without having a secret.
     package var takesCertificates = false
     /// The settings for the garbage collection of deleted and expired objects.
     package var deletion = DeletionOptions()

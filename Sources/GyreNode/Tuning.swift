@@ -50,7 +50,7 @@ extension NodeOptions {
         return options
     }
 
-    /// Scales the cost of transferring `keys` keys in a ring change by `pace`.
+    /// Returns the cost that a ring change is charged for transferring `keys` keys. A higher `pace` lowers the cost.
     func paced(keys: Int) -> Int { keys * 100 / self.pace }
 }
 

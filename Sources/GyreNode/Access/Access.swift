@@ -200,7 +200,7 @@ extension Node {
     }
 
     private mutating func keepAccess(_ work: AccessWork) {
-        // Adopting the format stops older versions, which would ignore users or their rules, from opening the disk.
+        // Older versions would ignore the users or their rules. Adopting the format keeps them from opening this disk.
         let format = self.access.spread.staged.format ?? .access
         self.adopt(format)
         let tag = self.diskTag(.access(work))
@@ -218,7 +218,7 @@ extension Node {
             self.send(node, .access(.records([record], wantsRest: false)))
         }
         if case .user(let user) = record { self.answerAccess(target, user.name) } else { self.answerAccess(target) }
-        // Report after the answer, because the report closes the connections of a user that has disabled itself.
+        // Answer first: if a user has disabled itself, `reportAccess` closes the connection that awaits the answer.
         self.reportAccess([record], since: before)
     }
 

@@ -72,7 +72,7 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     /// The mode that is set for the whole cluster.
     var clusterMode: AccessMode { self.modeRecord?.mode ?? .off }
 
-    /// The mode that nodes in other regions compare with their own.
+    /// The cluster's mode and this node's minimum mode, which a linked region compares with its own.
     var linkAccess: LinkAccess { LinkAccess(stored: self.modeRecord?.mode, least: self.leastMode) }
 
     /// The record of a user, even if the user was removed.

@@ -9,7 +9,7 @@ enum ExchangePurpose: Hashable {
     case repair(RepairRequest)
     /// The peer has missed writes that no hint covers.
     case missedWrites
-    /// Buckets are switching to strict keys. `number` identifies the plan.
+    /// Buckets are switching to strict mode. `number` identifies the `ComparisonPlan`.
     case strictSwitch(number: UInt64)
     /// This node has forgotten its promises for strict keys, and fetches the records proposed under them (`OpenFloor`).
     case openFloor(plan: UInt64)
@@ -18,7 +18,8 @@ enum ExchangePurpose: Hashable {
     /// A ring change assigns partitions to this node. The plan number is included because each new plan needs its own
     /// comparisons.
     case ringChange(plan: UInt64)
-    /// This node no longer owns the partition. It only sends its records to the owners in that ring generation.
+    /// This node no longer owns the partition. It sends its records to the owners in ring `generation`, and fetches
+    /// none.
     case handover(generation: UInt64)
     /// The peer belongs to the given remote region. The region link transfers the differences.
     case region(UInt64, isDue: Bool)
@@ -71,7 +72,7 @@ struct ComparisonPlan {
     /// The number of comparisons in flight.
     var active = 0
     var counts = RepairCounts()
-    /// Whether this repair's counts include the keys that the node's rebuild restores.
+    /// Whether `counts` also includes the keys that the rebuild of this node's lost disk restores.
     var countsRebuild = false
     /// The deadline for retrying postponed comparisons, for example while a Merkle tree is being built.
     let retryUntil: Instant

@@ -40,14 +40,14 @@ protocol ExchangeHost: NodeContext, ~Copyable {
 
     /// The owners of a partition before the ring change.
     func baseOwners(of partition: Int) -> ArraySlice<NodeID>
-    /// Whether a rebuild or a ring change has not compared this partition with any owner yet.
+    /// Whether the rebuild or ring change given by `purpose` has yet to compare this partition with its first owner.
     func isFirstFetch(_ partition: Int, for purpose: ExchangePurpose) -> Bool
     mutating func chargeTransfer(keys: Int)
     mutating func visit(_ step: RingStep)
 
     // MARK: - Regions
 
-    /// Whether the link to a region has room for the differences of another page.
+    /// Whether the link to a region can queue the objects that differ in one more page of keys.
     func takesListing(for region: UInt64) -> Bool
     mutating func sendDiffering(_ names: [ObjectName], to region: UInt64)
 }

@@ -26,7 +26,8 @@ package struct ExchangeOptions: Sendable {
     /// The timeout for the request for the Merkle root, which the peer answers from memory. A missing answer usually
     /// means that the peer is not connected to this node yet.
     package var rootTimeout = TimeSpan.seconds(1)
-    /// Added to the timeout if the answer may contain records, because their size is not known in advance.
+    /// Extra time that is added to `timeout` if the answer may contain stored records, whose size is not known in
+    /// advance.
     package var recordsAllowance = TimeSpan.zero
     /// The limit on the bytes that exchanges send and receive per second.
     package var bytesPerSecond: Int64 = 64 << 20
@@ -43,8 +44,8 @@ package struct ExchangeOptions: Sendable {
 
     /// The number of records to read in the first batch, before their typical size is known.
     static let firstReads = 16
-    /// In a rebuild or ring change, the first fetch of a partition copies it whole, unless more than this many local
-    /// leaves already have objects. Comparing it then costs less.
+    /// In a rebuild or ring change, the first exchange of a partition copies all its objects. If more than this many
+    /// local Merkle leaves already have objects, it compares the partition instead, which then costs less than copying.
     static let firstFetchLeavesMax = MerkleShape.leavesPerPartition / 4
     /// The longest pause, in seconds, that an overdrawn byte budget can cause. The limit is needed because an exchange
     /// that waits for a dead peer is charged although it does no work.
@@ -65,9 +66,10 @@ struct ExchangeOperation {
     let purpose: ExchangePurpose
     /// Whether nothing is sent to the peer, for example because it is not a current owner of the partition.
     var isFetchOnly = false
-    /// Whether objects were requested. A peer reports damage as `overloaded` before that, and as `notReady` afterwards.
+    /// Whether a page of objects has been requested. A peer with a damaged store answers `overloaded` before that
+    /// request, and `notReady` after it.
     var hasBegunListing = false
-    /// Whether one side could not list its objects. A repair then fails at once, because damage does not go away.
+    /// Whether one side could not list its objects. A repair does not retry this, because its cause is a damaged store.
     var wasListingRefused = false
     /// Whether a fetched record could not be merged locally. With `needsFullDelivery`, also whether the peer could not
     /// merge a record.
@@ -92,7 +94,7 @@ struct ExchangeOperation {
     var asked: [ObjectName] = []
     /// The number of objects in the copied page that have changed the local store; nil unless a page is being merged.
     var copied: Int?
-    /// The records that have been read but not sent. `read` is the size of the previous batch.
+    /// The records that have been read but not sent. `read` is the record count and byte size of the previous batch.
     var batch: [NamedRecord] = []
     var read: (count: Int, bytes: Int) = (0, 0)
     /// The number of storage requests in flight.

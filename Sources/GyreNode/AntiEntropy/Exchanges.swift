@@ -218,7 +218,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             let next: ExchangeMachine.Step =
                 switch answer {
                 case .same: self.led[index].machine.onRoot(.same, own: tree)
-                // The peer stores nothing of the partition, so there is nothing to fetch.
+                // The peer's replica of the partition is empty, so there is nothing to fetch.
                 case .inners(ExchangeAnswer.emptyInners) where self.led[index].isFetchOnly:
                     self.led[index].machine.onRoot(.same, own: tree)
                 case .inners(let words): self.led[index].machine.onRoot(.inners(words), own: tree)
@@ -240,7 +240,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             self.led[index].keysRepaired += UInt64(count)
             if self.led[index].purpose.isHandover { host.visit(.handoverRecordsMerged) }
             if case .mergedInPart = answer, self.led[index].purpose.isHandover {
-                // Records that the new owner could not store must stay here, so the handover is retried.
+                // Fail, so that the handover is retried and the records that the new owner refused stay here.
                 let next = self.led[index].machine.onFailure(.noAnswer)
                 return self.follow(index, next, &host)
             }
@@ -277,7 +277,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         guard let index = self.led.index(of: tag) else { return }
         guard case .listed(let page) = outcome else { return self.failListing(index, &host) }
         let entries = self.soundEntries(of: page, &host)
-        // A page with no readable record gives no cursor. The rest is compared after those records are healed.
+        // Without a readable record there is no key to continue from. A later exchange retries after the records are
+        // healed.
         let isStuck = entries.isEmpty && !page.isComplete
         let next =
             isStuck
@@ -295,7 +296,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.follow(index, next, &host)
     }
 
-    /// Returns the digests of the readable records in a page. Unreadable records are healed from the other owners.
+    /// Returns the digests of the readable records in a page, and starts healing the unreadable ones.
     private func soundEntries(of page: ObjectPage, _ host: inout Host) -> [NamedDigest] {
         var entries: [NamedDigest] = []
         entries.reserveCapacity(page.entries.count)
@@ -648,7 +649,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         let entries = self.soundEntries(of: page, &host)
         let answer: ExchangeAnswer
         if entries.isEmpty, !page.isComplete {
-            // A page with no readable record gives no cursor. The exchange is retried after those records are healed.
+            // Without a readable record the peer has no key to continue from. It retries after the records are healed.
             answer = .overloaded
         } else if isWhole {
             let sound = page.entries.filter { $0.digest != nil }
@@ -661,8 +662,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.reply(to: asker, answer, &host)
     }
 
-    /// Reads as many of the requested records as are estimated to fit into the answer. The first batch is small,
-    /// because the records may be large.
+    /// Reads as many of the requested records as are estimated to fit into the answer. The first batch has only a few
+    /// records, because there is no estimate of their size yet.
     private func readOn(_ index: Int, _ host: inout Host) {
         let tag = self.served.tag(index)
         let known = self.served[index].records.count
@@ -751,8 +752,9 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     /// Refills the byte budget for the elapsed time `span`.
     ///
-    /// Small records never exhaust the budget. If the pace is below 100%, a tick in which an exchange was active is
-    /// therefore charged the full-pace allowance of that tick. Exchanges then run for about `pace` percent of the time.
+    /// Exchanges of small records never exhaust the budget, so a smaller budget alone would not slow them. If the pace
+    /// is below 100%, a tick in which an exchange was active is therefore charged all the bytes that it would earn at
+    /// 100%. Exchanges then run for about `pace` percent of the time.
     private func earnExchangeBytes(_ span: TimeSpan, _ host: inout Host) {
         let usual = host.options.exchange.bytesPerSecond / 1_000 * min(max(0, span.wholeMilliseconds), 86_400_000)
         let pace = Int64(host.options.pace)
@@ -766,8 +768,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.budget = min(perSecond / 10, self.budget + usual * pace / 100)
     }
 
-    /// Charges a page to the throttle. Its size is its share of the key limit or of the byte limit, whichever is
-    /// larger.
+    /// Charges a page to the throttle, as a fraction of a full page. The fraction is computed by key count and by
+    /// bytes, and the larger result is used.
     private func notePage(_ records: [NamedRecord], _ direction: TransferThrottle.Direction, _ host: inout Host) {
         let bytes = records.reduce(0) { $0 + $1.bytes }
         let permille = max(

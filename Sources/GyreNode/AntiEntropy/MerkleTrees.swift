@@ -19,7 +19,7 @@ protocol TreeHost: NodeContext, ~Copyable {
 /// belongs to the scrub, which periodically verifies the whole store.
 final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private(set) var forest: MerkleForest
-    /// The leaves in which each bucket has keys. It follows the same changes and scans as the trees.
+    /// The Merkle leaves in which each bucket has keys. The same changes and scans update this index and the trees.
     private(set) var buckets: BucketLeaves
     private var options: TreeOptions
     private var scan: TreeScan?
@@ -88,7 +88,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         self.forest.onChange(name.token, old: digest.rawValue, new: nil)
     }
 
-    /// All objects of a partition have been removed.
+    /// Records that all objects of a partition have been removed.
     func noteEmptied(_ partition: Int) { self.buckets.markEmpty(partition) }
 
     /// Applies new options. If the scrub period has changed, the current pause of the scrub ends.
@@ -220,7 +220,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private func markDamaged(_ partition: Int) {
         self.damaged.insert(partition)
         self.suspects.removeAll { $0.partition == partition }
-        // The scrub can no longer complete the expiry index, so it must not record that it has.
+        // The scrub skips this partition, so it must not mark the expiry index as complete at the end of its pass.
         self.lacksEndings = false
     }
 
@@ -266,7 +266,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         _ scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject], living: [ObjectName], at now: Instant
     ) -> Int {
         self.buckets.onScanned(scan.partition, leaves: leaves, living: living)
-        // The scan is ordered among the writes, so the forest should accept it. An error leaves the tree unchanged.
+        // The scan ran in order with the writes, so the forest should not reject it. If it does, the tree is unchanged.
         var corrected = 0
         switch scan.purpose {
         case .build:

@@ -42,7 +42,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     private var plans: [ComparisonPlan] = []
     /// The repairs that were started on this node.
     private var runs: [RepairRun] = []
-    /// This node's finished parts of repairs, in case their coordinator has missed the report.
+    /// The final counts of this node's work in recent repairs, kept in case a coordinator has missed the report.
     private var finishedParts: [(id: UInt64, counts: RepairCounts)] = []
     /// Whether this node replaces a lost disk, and does not have all its data yet.
     private(set) var mustRebuild: Bool
@@ -133,7 +133,8 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         }
         let partition = self.roundPartition
         self.roundPartition = (partition + 1) % partitions
-        // Skip rebuilding peers, so that the rebuild's own counts show the operator all restored keys.
+        // Skip a peer that is rebuilding its disk. Keys restored by this exchange would be missing from its rebuild
+        // counts.
         for peer in self.peersLed(partition, host) where host.isReachable(peer) && !host.isPeerRebuilding(peer) {
             _ = host.beginExchange(partition, with: peer, for: .round)
         }
@@ -141,7 +142,8 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     // MARK: - Repairs
 
-    /// Whether a repair may use this ID. Early protocol versions reserve the others for rebuilds and ring changes.
+    /// Whether a repair may use this ID. Early protocol versions use 0 and the highest IDs for rebuilds and ring
+    /// changes.
     private static func isFree(repair id: UInt64) -> Bool { (1...UInt64.max - (1 << 20)).contains(id) }
 
     /// Starts a client's repair, with this node as its coordinator.
@@ -446,7 +448,8 @@ final class Repairs<Host: RepairHost & ~Copyable> {
             // A former owner may still store records that it has not handed over yet.
             var before = self.rebuild?.waiting[partition] ?? []
             if host.isChangingReplicas {
-                // Records that the lost disk had fetched for the next ring may exist only on the base ring's owners.
+                // The lost disk may have fetched records for the next ring. Only the owners in the old ring may still
+                // have them.
                 let base = host.baseOwners(of: partition)
                 before += base.filter { !before.contains($0) }
             }
@@ -515,7 +518,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         return rebuild.active == 0 && !rebuild.pairs.contains { host.isReachable($0.peer) }
     }
 
-    /// The counts of a part, including the progress of the rebuild's comparisons in flight if the part counts those.
+    /// Returns the counts of `part`. With `countsRebuild`, they include the rebuild's comparisons that are in flight.
     private func countsNow(of part: ComparisonPlan, _ host: borrowing Host) -> RepairCounts {
         var counts = part.counts
         guard part.countsRebuild else { return counts }

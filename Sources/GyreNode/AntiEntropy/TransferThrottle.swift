@@ -55,8 +55,8 @@ struct TransferThrottle {
     private static let firstPageInterval = TimeSpan.milliseconds(8)
     /// The number of consecutive windows with usual latency after which the level falls by one.
     private static let calmWindowsNeeded = 4
-    /// The most unused time that is credited to the next page. Credit is needed because waiting pages are released only
-    /// once per tick.
+    /// The maximum idle time that is deducted from the delay before the next page. Waiting pages are released only once
+    /// per tick, so without this credit the time until the tick would be lost.
     private static let creditMax = TimeSpan.milliseconds(20)
 
     var reads = LatencyTrend()

@@ -4,8 +4,8 @@ package import GyreBase
 package struct TreeOptions: Sendable {
     /// Whether Merkle trees are maintained. Anti-entropy requires them.
     package var isOn = true
-    /// The maximum number of objects in one scan. A scan that ends within its first leaf is repeated with twice the
-    /// limit.
+    /// The maximum number of objects in one scan. A scan that reaches this limit before it completes one Merkle leaf is
+    /// repeated with twice the limit.
     package var scanCountMax = 1_024
     /// How long one pass of the scrub over the whole store takes.
     package var scrubPeriod = TimeSpan.seconds(24 * 3_600)

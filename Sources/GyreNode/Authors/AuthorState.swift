@@ -26,7 +26,7 @@ struct AuthorState {
 
     init(seed: UInt64) { self.random = SeededRandom(seed: seed) }
 
-    /// A random ID for temporary use. An ID that was derived from the disk would be repeated after a rollback.
+    /// Returns a random ID for temporary use. An ID derived from stored data could repeat after the disk is restored.
     mutating func drawTemporary() -> NodeID { NodeID(rawValue: self.random.next() | 1) }
 
     /// A random ID that shares its upper 32 bits with the node's ID, so that its dots can be attributed to the node.

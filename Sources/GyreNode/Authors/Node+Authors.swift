@@ -11,8 +11,8 @@ import NIOCore
 /// The lease number (`DotSource.ceiling`) rises as the disk is written. After a restart, members *confirm* the disk by
 /// comparing that number with the one that they remember, which reveals a disk that was restored from an old copy.
 extension Node {
-    /// How long after its first contact a node withholds its lease number while it waits for members to confirm its
-    /// disk.
+    /// How long a node waits for members to confirm its disk, counted from its first contact with one. It does not
+    /// publish its lease number during this time.
     private static let confirmationTimeout = TimeSpan.seconds(1)
 
     /// A new dot under this node's author ID; nil when the lease is used up.
@@ -21,7 +21,7 @@ extension Node {
         return self.dots.issue()
     }
 
-    /// For the cutoff of a clear: the first unissued dot of the current author ID and of the known earlier ones.
+    /// Returns the cutoff for a clear: the first unissued dot of the current author ID and of each known earlier ID.
     mutating func unissuedDots() -> VersionVector {
         if self.authors.isUndecided { self.decideAuthor(mayWait: false) }
         var dots = [Dot(node: self.dots.author, counter: self.dots.unissued)]
@@ -37,7 +37,7 @@ extension Node {
 
     // MARK: - Startup
 
-    /// Starts the confirmation of the disk, unless its author ID has never been used.
+    /// Begins asking the members to confirm that the disk is not an old copy, unless its author ID was never used.
     mutating func recoverAuthor(_ recovered: RecoveredState) {
         guard recovered.counterFloor > 1, !recovered.isAuthorUnused else { return }
         self.authors.isUndecided = true
@@ -108,7 +108,8 @@ extension Node {
     ///
     /// Such a dot may now exist only in a hint, and the context of a later write would wrongly cover it.
     mutating func renewAuthor(before heal: HealOperation) {
-        // The disk refuses a write that began after the corruption was found, but an earlier one may have succeeded.
+        // A put in flight may have written a dot only if it began before the corruption was found. The disk refuses
+        // later ones.
         let mayHaveDot =
             self.authors.written.mayContain(heal.name.token)
             || self.puts.contains { $0.stored == nil && $0.started <= heal.started && $0.name == heal.name }

@@ -44,8 +44,9 @@ extension Node {
         return true
     }
 
-    /// Notes the outcome of a put that its key's queue may be waiting for. If the put may take effect outside the
-    /// queue, the `SET`s that were refused before it fail, because they could otherwise overwrite it.
+    /// Notes the outcome of a put that its key's `SetQueue` may be waiting for. `mayOvertake` means that the put may
+    /// take effect ahead of the queue. The earlier `SET`s that the disk refused then fail, because retrying them could
+    /// overwrite the put's newer value.
     mutating func endUnqueuedSet(_ index: Int, mayOvertake: Bool) {
         guard !self.ballots.sets.queues.isEmpty else { return }
         let name = self.puts[index].name

@@ -6,8 +6,8 @@ import GyreStorage
 
 /// Limits the growth of a long causal context by delegating writes to an owner whose author ID is already in it.
 extension Node {
-    /// `gyre status` warns for this long after a write to a key whose context has half of `VersionVector.actorsMax`
-    /// entries.
+    /// How long `gyre status` warns after a write to a key whose causal context has reached half of
+    /// `VersionVector.actorsMax` entries.
     private static let longContextWarningSpan = TimeSpan.seconds(600)
 
     /// Whether another owner could coordinate the write instead of this node.
@@ -32,9 +32,10 @@ extension Node {
     mutating func delegate(_ put: PutOperation, context: VersionVector) {
         if self.queueForDelegation(put) { return }
         var owners = Array(put.replicas.owners)
-        // Exclude the sender: an owner forwards a write only if it cannot coordinate it.
+        // Do not delegate back to the sender: it forwarded the write because it cannot coordinate it.
         if case .peer(let sender, _) = put.target { owners.removeAll { $0 == sender } }
-        // At an owner that has not granted its lock, the write could wait for a transaction that waits for that lock.
+        // Use only owners that granted the lock. At another, the write could wait for a transaction that waits for this
+        // lock.
         if case .lock(let tag) = put.target, let index = self.locks.index(of: tag) {
             owners = Array(self.locks[index].owners)
         }

@@ -31,7 +31,8 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
     private var attempts: [CutAttempt] = []
     private var views: [CutView] = []
     private var hold: ReplyHold?
-    /// The replies that wait for the end of the hold, in their original order. `NodeOptions.inFlightMax` limits them.
+    /// The disk replies that wait for the end of the hold, in their original order. `NodeOptions.inFlightMax` limits
+    /// them.
     private var heldReplies: [StorageReply] = []
     private var inbox: [LocalCutMessage] = []
     private var readsInFlight = 0
@@ -122,7 +123,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         guard self.attempts.count < CutAttempt.countMax else {
             return host.answer(target, .cut(.report(CutReport(.busy))))
         }
-        // A node that has left the ring may still have hints and the records of transactions.
+        // Include leaving nodes: they own no partitions, but may still store hints and transaction records.
         let leaving = host.membership.members.filter { $0.state == .leaving }.map(\.node)
         let all = Set(host.ring.members.map(\.node) + leaving).sorted()
         let absent = all.filter { excluded.contains($0) || self.isKnownToBeDown($0, host) }
@@ -387,8 +388,8 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         _ question: ViewQuestion, view number: UInt64, _ target: ReplyTarget, _ outcome: ViewOutcome, _ host: inout Host
     ) {
         self.readsInFlight -= 1
-        // LevelDB may return a deleted value in place of an unreadable block, so a view with lost blocks is not used.
-        // With fewer than three owners a backup needs every view, so the backup uses it and warns.
+        // LevelDB may return a deleted value in place of an unreadable block, so a view with lost blocks is normally
+        // rejected. With N below 3 the backup needs every view, so it reads this one anyway and warns.
         let isUsable = !outcome.hasLostBlocks || host.ring.ownersPerPartition < 3
         if case .page(let page) = outcome, case .compare = question {
             for name in page.corruptNames { host.beginHeal(name) }

@@ -79,7 +79,8 @@ struct CutAttempt {
         self.waiting.removeAll { $0 == node }
     }
 
-    /// Ends the probe. A member that has not answered it counts as down, and so delays no write.
+    /// Starts the holding phase. A member that has not answered the probe counts as down, so the hold does not wait for
+    /// it.
     mutating func beginHolding(at now: Instant) {
         self.markAbsent(self.waiting)
         self.phase = .holding

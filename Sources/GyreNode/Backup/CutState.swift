@@ -15,7 +15,7 @@ struct CutView {
     /// A view that a backup has begun to read is closed when it has been idle for this long.
     static let idleMax = TimeSpan.seconds(60)
 
-    /// Unique among all views that this node has ever opened, so a repeated `hold` cannot replace one.
+    /// The view's ID. This node never reuses one, so a repeated `hold` message cannot replace an existing view.
     let number: UInt64
     let coordinator: NodeID
     /// The coordinator's number for the attempt.
@@ -33,7 +33,7 @@ struct CutView {
     /// Whether the view must be closed, so that the files which it keeps do not fill the disk.
     func takesTooMuchSpace(on room: DiskRoom) -> Bool {
         guard let freeAtCut = self.disk.room?.freeBytes else { return room.freeBytes < 2 * room.reserveBytes }
-        // A disk that had little space at the cut can still be backed up, unless it fills up much further.
+        // Lower the threshold for a disk that was already nearly full at the cut, so that it can still be backed up.
         let least = min(2 * room.reserveBytes, freeAtCut / 4 * 3)
         return room.freeBytes < (self.disk.isFull ? least : max(least, room.reserveBytes))
     }

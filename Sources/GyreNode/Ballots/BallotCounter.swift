@@ -115,7 +115,8 @@ extension Node {
         }
     }
 
-    /// Makes later ballots exceed that of a tombstone, because this node may remove it while another owner keeps it.
+    /// Makes later ballots exceed the ballot of `tombstone`. This node may remove the tombstone while another owner
+    /// still stores it.
     mutating func noteRemovable(_ tombstone: Siblings) {
         guard let cluster = self.clusterID, tombstone.ballots[cluster] > .zero else { return }
         self.raiseBallotFloor(to: tombstone.ballots[cluster])
@@ -135,7 +136,7 @@ extension Node {
         self.send(node, .lock(.outbid(tag: tag, counter: counter)))
     }
 
-    /// Tells a peer the counter if it has run ahead of the cluster time, as it does after a quick restart.
+    /// Sends a peer this node's ballot counter if it is ahead of the cluster time, as it is after a quick restart.
     mutating func shareBallotCounter(with node: NodeID) {
         guard self.ballots.counter.isInUse, self.ballots.counter.isAhead(at: self.now) else { return }
         self.tellBallotCounter(to: node)

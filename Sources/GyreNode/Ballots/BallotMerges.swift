@@ -20,9 +20,9 @@ struct BallotMerge {
         case filling
         /// A copy for a partition that cannot be locked until it has been fetched from every node that may store it.
         case unverifiable
-        /// A copy whose verification has stored a higher ballot here. It is not verified again.
+        /// A copy whose verification found that a majority has accepted a different ballot. It is not verified again.
         case outdated
-        /// A majority has accepted its ballot, so no promise can be broken by storing it.
+        /// A record whose ballot a majority has accepted, so storing it cannot break a promise.
         case chosen
     }
 
@@ -61,7 +61,7 @@ extension Node {
         let ballot = Siblings.ballot(of: cluster, in: entry.record)
         if case .confirmation = standing {} else if ballot == .zero { return false }
         self.ballots.counter.observe(ballot.number, at: self.now.instant)
-        // Once a bucket is no longer strict, a copy must not need a majority.
+        // Skip the ballot checks for a copy in a bucket that is no longer strict, because they could need a majority.
         if case .copy = standing, !self.usesBallots(in: entry.name.bucket), self.ballots.promises[entry.name] == nil {
             return false
         }
@@ -124,7 +124,7 @@ extension Node {
         }
     }
 
-    /// Whether a prepared transaction has locked the key. Its locks survive a restart, although its promises do not.
+    /// Whether a prepared transaction has locked the key. Such a lock survives a restart, but its promise does not.
     private func isPrepared(_ name: ObjectName) -> Bool {
         !self.transactions.parts.isEmpty && (self.locks.grants.holder(of: name)?.phase ?? .locking) != .locking
     }
@@ -155,7 +155,8 @@ extension Node {
     mutating func onProposalMerged(
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, bytes: Int, _ outcome: StorageOutcome
     ) {
-        // The lost disk may have had any record, so a rebuilding node's answer cannot count toward a majority.
+        // A rebuilding node does not know what its lost disk had accepted, so its answer cannot count toward a
+        // majority.
         let isRebuilding = self.isRebuilding(name.token)
         let answer: ReplicateOutcome
         switch outcome {

@@ -6,17 +6,17 @@ import NIOCore
 
 /// A node's state for strict keys (docs/internals/strict-keys.md).
 struct BallotState {
-    /// Work for the end of the step, so that no handler runs within another.
+    /// Work that is postponed to the end of the step, so that handlers do not call each other recursively.
     enum Deferred {
         /// A request that never reached the disk is refused.
         case storage(UInt64, StorageRefusal)
         /// This node, as an owner, cannot serve the read or the confirmation for its own lock operation with this tag.
         case lockRefused(UInt64)
-        /// This node, as an owner, finds the ballot of its own lock too low.
+        /// This node, as an owner, has rejected the ballot of its own lock operation with this tag as too low.
         case outbid(UInt64)
         /// The `SET` that held the lock of this key has ended.
         case setEnded(ObjectName, hasFailed: Bool)
-        /// The batch of the `SetQueue` with this number has its answer.
+        /// The write of the current batch of the `SetQueue` with this number has ended with this response.
         case batchEnded(UInt64, ClientResponse)
         /// The verification of the merge with this tag has ended. The record that it read is nil if it failed.
         case verified(UInt64, ByteBuffer?)
@@ -27,7 +27,7 @@ struct BallotState {
     var pendingWrites = PendingWrites()
     var verifications = Verifications()
     var sets = SetQueues()
-    /// For each key, the lock that further gets may join.
+    /// For each key, the locked get whose result further gets may share.
     var sharedGets: [ObjectName: SharedGet] = [:]
     var deferred: [Deferred] = []
     /// The promises that this node has forgotten and that may still be open; nil if there are none.

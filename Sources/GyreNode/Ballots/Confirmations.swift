@@ -18,7 +18,8 @@ struct StrictLock {
     var confirming: ByteBuffer?
     /// The highest promise to another request that an owner has reported.
     var promised = WriteBallot.zero
-    /// Whether the read found an open promise, and relies on the write to close it.
+    /// Whether the read found an open promise (see `OpenPromises.swift`), which only a write under this lock will
+    /// close.
     var leavesPromiseOpen = false
     /// The cluster time before the first owner was read.
     var readAt = WallTime(milliseconds: 0)
@@ -74,8 +75,8 @@ extension Node {
         self.onConfirmed(index, by: node, .overloaded)
     }
 
-    /// Makes sure that all owners of the lock store `record`, which is the merge of their answers. Returns true if they
-    /// already do. Otherwise the lock continues when they have answered again.
+    /// Makes sure that all owners that granted the lock store `record`, which is the merge of their answers. Returns
+    /// true if no further step is needed. Otherwise the lock operation continues when the owners have answered again.
     mutating func isConfirmed(
         _ index: Int, _ record: ByteBuffer, stale: [(node: NodeID, stored: ByteBuffer)]
     ) -> Bool {
@@ -181,7 +182,7 @@ extension Node {
         self.noteAnswer(index, from: node, outcome == .durable ? .record(record) : .overloaded)
     }
 
-    /// Reads all owners again. A transaction may have changed its promise, so its read gets a new tag.
+    /// Reads all owners again. A transaction's read gets a new tag, because it may now ask for a different promise.
     private mutating func readAgain(_ index: Int) {
         guard let transaction = self.locks[index].purpose.transaction else { return self.readLocked(index) }
         var operation = self.locks.remove(index)

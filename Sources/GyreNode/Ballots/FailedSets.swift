@@ -6,7 +6,7 @@ import GyreMessages
 ///
 /// No owner has made a promise to such a `SET`, so this node treats its ballot as an open promise.
 struct FailedSets {
-    /// With this many keys, further `SET`s take the lock.
+    /// Once this many keys are recorded, all further `SET`s lock their key, so that no more keys are added.
     private static let countMax = 16_384
     /// Above this many keys, the node closes their promises in the background, one batch per interval.
     private static let idleCountMax = 1_024
@@ -50,7 +50,7 @@ extension Node {
         self.ballots.failedSets.insert(name, ballot: ballot)
     }
 
-    /// Decides failed `SET`s under the lock if too many have accumulated.
+    /// If too many failed `SET`s have accumulated, locks a batch of their keys to settle whether each took effect.
     mutating func closeFailedSets() {
         for name in self.ballots.failedSets.takeBatch(at: self.now.instant) {
             if self.usesBallots(in: name.bucket) {

@@ -7,8 +7,9 @@ import GyreMessages
 /// (docs/internals/strict-keys.md).
 ///
 /// Such a peer is taking over a partition from a predecessor, or has forgotten its own promises (`OpenFloor`). It does
-/// not need the promises once it has every record that was proposed under them. Each such record is first stored by an
-/// owner whose lock still stands.
+/// not need the promises once it has every record that was proposed under them. Such a record is first stored by an
+/// owner while that owner's lock grant is in force. The comparison therefore sees it if it waits for the current grants
+/// and their disk writes.
 struct FillingGate {
     fileprivate let tokens: ClosedRange<Token>
     fileprivate var grants: [(name: ObjectName, grant: LockGrantTable.LockGrant)]
@@ -25,7 +26,7 @@ extension Node {
         guard self.hasAdopted(.ballots),
             self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
         else { return nil }
-        // `node` has not seen the ballots of the tombstones that were removed here.
+        // Send the ballot floor, because `node` has not seen the ballots of the tombstones that were removed here.
         if self.ballots.counter.floor > .zero { self.send(node, .lock(.floor(self.ballots.counter.floor.number))) }
         return self.gate(about: tokens)
     }

@@ -3,7 +3,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// A lock that was taken for a get, and that further gets of the key may join until it reads.
+/// A get that has requested its key's lock. Until it reads the key, further gets may join it and share its result.
 struct SharedGet {
     /// The maximum number of gets that join one lock.
     static let followersMax = 256

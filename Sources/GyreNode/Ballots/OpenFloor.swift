@@ -23,7 +23,7 @@ struct OpenFloor {
 }
 
 extension Node {
-    /// The floor if it is open for keys with this token, and otherwise zero.
+    /// Returns the `OpenFloor` ballot if it still applies to the partition of `token`, and otherwise zero.
     func openFloor(at token: Token) -> WriteBallot {
         guard let floor = self.ballots.openFloor, floor.isOpen(in: self.ring.partition(of: token).index) else {
             return .zero

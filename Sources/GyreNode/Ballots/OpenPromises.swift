@@ -20,7 +20,7 @@ extension Node {
     func promiseToWriters(of name: ObjectName) -> WriteBallot {
         let ended = self.promiseToEndedLocks(of: name)
         guard !self.locks.grants.isFree(name) else { return ended }
-        // A transaction may run its commands before it tells this owner its ballot.
+        // Report the highest ballot, because a transaction may run its commands before it sends this owner its ballot.
         if self.locks.grants.holder(of: name) != nil { return WriteBallot(number: .max, proposer: .max) }
         guard let current = self.ballots.promises[name]?.current, current.isFirm else { return ended }
         return max(ended, current.lastBallot)
@@ -35,7 +35,7 @@ extension Node {
 
     // MARK: - Readers
 
-    /// An owner has reported a promise to the get or the lock with this tag.
+    /// Records the promised ballot that an owner has reported to the get or locked read with this tag.
     mutating func notePromise(_ ballot: WriteBallot, forRead tag: UInt64) {
         guard ballot > .zero else { return }
         if let index = self.gets.index(of: tag) {
@@ -62,8 +62,8 @@ extension Node {
         return self.locks[index].strict?.leavesPromiseOpen ?? false
     }
 
-    /// Whether another region writes this key. A local ballot must not protect (pin) that region's versions, because
-    /// this would restore them after the region has replaced them.
+    /// Whether another region writes this key. A local ballot must not pin (preserve) that region's versions, because
+    /// they would then reappear after that region has replaced them.
     private mutating func isWrittenByOtherRegion(_ name: ObjectName, _ record: ByteBuffer, than cluster: ClusterID)
         -> Bool
     {

@@ -11,8 +11,8 @@ extension Node {
     /// stored the promised ballot, and so can say whether it has seen the `SET`.
     private static let outbidDelay = TimeSpan.milliseconds(20)
 
-    /// Whether a `SET` may take the short path. It may only if a rejection by the other owners would prove that it had
-    /// no effect.
+    /// Whether a `SET` may take the short path. This requires a replica set in which a rejection by all other owners
+    /// proves that the `SET` had no effect.
     func hasShortPath(_ name: ObjectName, needed: Needed) -> Bool {
         let owners = self.ring.owners(of: self.ring.partition(of: name.token))
         return self.otherRing == nil && owners.count <= 3 && needed.most == owners.count / 2 + 1

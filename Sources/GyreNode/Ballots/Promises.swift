@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// An owner's promises for one key beyond its stored ballot, and the requests that wait for the key's lock.
+/// An owner's promises for one key that exceed the key's stored ballot, and the requests that wait for its lock.
 struct Promise {
     /// The promise to the present holder of the lock.
     struct Current {
@@ -13,7 +13,8 @@ struct Promise {
         /// The tag of the holder's latest read. Its confirmation uses the same tag.
         let tag: UInt64
         let ballot: WriteBallot
-        /// The highest ballot that the holder can leave undecided. A transaction never leaves its write undecided.
+        /// The highest ballot under which the holder may leave a write with an unknown outcome. For a transaction,
+        /// whose outcome is always decided, this equals `ballot`.
         let lastBallot: WriteBallot
         /// Whether the promise outlives the lock.
         var isFirm: Bool
@@ -47,7 +48,7 @@ struct Promise {
 
     /// Updates the promise after a disk write. `stored` is the write's ballot, or nil if the record has not reached it.
     mutating func onWritten(_ stored: WriteBallot?) -> State {
-        // The stored ballot replaces every promise that it has reached.
+        // A promise need not be remembered once the stored ballot is at least as high.
         if let stored {
             if stored >= self.earlier { self.earlier = .zero }
             if let current = self.current, stored >= current.lastBallot { self.current?.isFirm = false }
@@ -117,7 +118,7 @@ extension Node {
         return true
     }
 
-    /// Whether this node has promised `ballot` to a lock that still stands.
+    /// Whether this node has promised `ballot` to the current holder of the key's lock.
     func hasPromised(_ ballot: WriteBallot, for name: ObjectName) -> Bool {
         self.ballots.promises[name]?.current?.ballot == ballot.first
     }
@@ -167,7 +168,7 @@ extension Node {
 
     /// The disk has answered a write to a strict key.
     mutating func onPendingWrite(_ write: PendingWrites.Write, _ outcome: StorageOutcome) {
-        // A reader of the change feed that reached only this owner may have seen the dropped version.
+        // Log the rollback: a change feed reader that reached only this owner may have seen the dropped version.
         if case .merged(_, _, let change?) = outcome, change.effect == .rollback { self.logChange(of: write.name) }
         guard !self.ballots.promises.isEmpty, let index = self.ballots.promises.index(forKey: write.name) else {
             return

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import GyreStorage
 
-/// A `SET` that waits, or that is part of a batch.
+/// A `SET` in a `SetQueue`. It either waits or is part of the batch that is being written.
 struct QueuedSet {
     let write: WriteRequest
     let target: ReplyTarget
@@ -26,7 +26,7 @@ struct SetQueue {
     /// The tags of the `SET`s that were already sent to the disk when delegation began. No batch starts before they end.
     var unqueued: Set<UInt64> = []
 
-    /// The position after the last refused `SET`. Those that follow have not been sent to the disk.
+    /// The index in `waiting` after the last `SET` that the disk refused. Later entries have not been sent to the disk.
     var refusedEnd: Int { self.waiting.lastIndex(where: \.wasRefused).map { $0 + 1 } ?? 0 }
     var mayBeginBatch: Bool { self.batch.isEmpty && self.unqueued.isEmpty }
 }
@@ -38,7 +38,7 @@ struct SetQueues {
     var lastNumber: UInt64 = 0
     /// The `SET`s in all queues. They count as operations in flight.
     private(set) var count = 0
-    /// The number of queued `SET`s with each request ID. Only a repeated request has to search its queue.
+    /// The number of queued `SET`s with each request ID. It detects a repeated request without a search of the queue.
     private var countsByID: [RequestID: Int] = [:]
     /// The number of puts that hold their key's local lock. `waitingReads` has the reads that wait for them, by put
     /// tag.
@@ -199,7 +199,8 @@ extension Node {
         var previous: RequestID?
         for set in queue.batch {
             var response = response
-            // In a bucket with siblings, the context would let this client replace a value that it has not seen.
+            // Only the last `SET` gets the context. With it, other clients could replace a sibling that they have not
+            // seen.
             if queue.isDelegating, set.write.id != queue.batch.last?.write.id,
                 case .stored(_, let acks, let needed) = response
             {

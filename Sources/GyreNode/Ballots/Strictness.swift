@@ -89,7 +89,8 @@ extension Node {
 
     /// Coordinates or forwards a write that has its ballot. The first owner to store it must hold its lock.
     private mutating func route(_ write: WriteRequest, under proposal: WriteProposal, _ route: Route) {
-        // The sender may have used the ballot elsewhere after a refusal, so a duplicate must be refused too.
+        // Repeat an earlier refusal for a duplicate, because the sender may have used the ballot at another owner
+        // since.
         if case .peer(let node, let tag) = route.target,
             self.answerAgain(RequestID(client: node.rawValue, sequence: tag), route.target)
         {

@@ -198,7 +198,7 @@ package struct BucketLeaves: Sendable {
         let place = LeafCount(set: set, leaf: leaf, count: 0).place
         let index = self.index(of: place, in: partition)
         guard index < self.counts[partition].count, self.counts[partition][index].place == place else {
-            // Decrement `BucketSets.crowd` instead. Only the sum of its count and the count of `set` matters.
+            // The key was counted in `BucketSets.crowd`, or may have been: only the sum of both sets' counts matters.
             if set != BucketSets.crowd, self.sets.isCrowded[set] {
                 self.remove(leaf, of: partition, from: BucketSets.crowd)
             }

@@ -22,7 +22,7 @@ struct BucketSets: Sendable {
     /// For each set, whether some of its keys may be counted in the set `crowd`.
     private(set) var isCrowded = [Bool](repeating: false, count: Self.shared.upperBound)
 
-    /// The set that counts the keys of `bucket`, if it has any.
+    /// The set under which the keys of `bucket` are counted. The bucket need not have any keys.
     func set(of bucket: ByteBuffer) -> Int { self.numbers[bucket] ?? Self.sharedSet(of: bucket) }
 
     /// Returns the set for a new key of `bucket`, and assigns a dedicated set if possible.

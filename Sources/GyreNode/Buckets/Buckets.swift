@@ -31,8 +31,8 @@ extension Node {
         self.set(changes, of: name, target)
     }
 
-    /// Builds the report for a client. Clients, and therefore backups, get one version per record, not one per
-    /// property.
+    /// Builds the report for a client. It gives one version number per bucket and omits the versions of individual
+    /// properties, so backups do not contain those either.
     private mutating func report(_ records: [BucketRecord]) -> BucketReport {
         let strictness = records.map { self.strictness(of: $0.name) }
         let quorum = self.quorum
@@ -112,7 +112,8 @@ extension Node {
                 target, .failed(.badRequest("cannot change the bucket: its version counter is at the maximum")))
         }
         let record = known.changed(to: properties, version: BucketVersion(counter: counter, node: self.me))
-        // Versions per property need `.regionReplay`, which is adopted only once all nodes in all regions read it.
+        // Per-property versions need the format `.regionReplay`, which is adopted once every node in every region reads
+        // it.
         self.keepChange(self.hasAdopted(.regionReplay) ? record : record.withoutPropertyVersions, target)
     }
 

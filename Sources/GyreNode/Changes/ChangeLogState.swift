@@ -8,7 +8,7 @@ package struct FeedQuestion {
     package let asker: NodeID
     package let tag: UInt64
     let request: FeedRequest
-    /// Whether the log was already final when it was read, because the node is leaving.
+    /// Whether the node is leaving and had stopped adding entries when the log was read.
     var isFinal = false
 
     package init(asker: NodeID, tag: UInt64, request: FeedRequest) {
@@ -36,7 +36,7 @@ package struct ChangeLogState {
     static let firstEpoch: UInt64 = 1
     /// The maximum number of `FeedQuestion`s that wait for the log to be turned on.
     package static let questionsMax = 256
-    /// The size of the smallest trim, and the amount of unneeded log that causes a trim between the periodic ones.
+    /// The base amount that one trim removes. More unneeded log than this triggers a trim between the periodic ones.
     private static let trimBytes: UInt64 = 2_048
 
     /// The part of the log that is known to be on the disk.
@@ -50,7 +50,7 @@ package struct ChangeLogState {
     package private(set) var updates: UInt64 = 0
     /// When the log became final because the node is leaving; nil before that.
     package private(set) var finalAt: Instant?
-    /// Whether the log may lack the last writes before a restart, so that it needs a new epoch.
+    /// Whether the log may lack the last writes before a restart. If so, it needs a new epoch.
     private var isBroken: Bool
     /// Whether this disk has never had a write that belongs in the log.
     private var isUntouched: Bool
@@ -86,10 +86,10 @@ package struct ChangeLogState {
 
     // MARK: - Writes
 
-    /// A write that belongs in the log is about to reach the disk.
+    /// Records that a write that belongs in the log is about to reach the disk.
     package mutating func noteWrite() { self.isUntouched = false }
 
-    /// A write that may have added an entry is complete.
+    /// Records the completion of a write that may have added an entry.
     package mutating func noteUpdate() { self.updates &+= 1 }
 
     /// Updates the extent from a disk reply. Replies can arrive out of order, so the extent only moves forward.
@@ -98,7 +98,7 @@ package struct ChangeLogState {
         self.extent.end = max(self.extent.end, extent.end)
     }
 
-    /// The node is leaving and adds no more entries.
+    /// Records that the node is leaving and will add no more entries.
     package mutating func finish(at now: Instant) {
         if self.finalAt == nil { self.finalAt = now }
     }
@@ -123,8 +123,8 @@ package struct ChangeLogState {
     ///
     /// The first of `places` is the reader's position. A further one marks the end of a page that it has read in part.
     package func resumePosition(of places: [FeedPlace]) -> UInt64? {
-        // The reader has no position in this log, so this member may be new. A log in its first epoch has all the
-        // node's writes.
+        // The reader has no position in this log, perhaps because this member is new. It can start at 0 only in the
+        // first epoch, in which the log has all of the node's writes.
         guard let first = places.first else { return self.extent.epoch == Self.firstEpoch ? 0 : nil }
         return places.allSatisfy(self.runs.contains) ? first.position : nil
     }
@@ -165,7 +165,7 @@ package struct ChangeLogState {
         self.needsRun = false
     }
 
-    /// The disk has set the epoch or stored the runs. Returns the questions that waited for it.
+    /// Completes `beginTurn` after the disk has replied. Returns the `FeedQuestion`s that were waiting for that reply.
     package mutating func endTurn(epoch: UInt64) -> [FeedQuestion] {
         precondition(self.isTurning, "the change log was not being turned on or off")
         let questions = self.waitingQuestions
@@ -201,7 +201,7 @@ package struct ChangeLogState {
         return min(start, self.extent.start + Self.trimBytes + excess / 32)
     }
 
-    /// The disk has answered the trim.
+    /// Completes `beginTrim` after the disk has replied.
     package mutating func endTrim() {
         precondition(self.isTrimming, "the change log was not being trimmed")
         self.isTrimming = false

@@ -112,10 +112,11 @@ extension Node {
                 feed.page.names.append(
                     FeedName(name: name, reads: UInt64(max(reachable, self.neededToList(name.bucket)))))
             }
-            // The sort is stable, so the reader's position remains the first place of a silent member.
+            // The sort is stable, so a silent member's first `FeedPlace` is still the position at which the reader
+            // resumes.
             feed.page.cursor.places.sort { $0.node < $1.node }
-            // The cursor may come from a cluster state that had more removed members, and that count would hide the
-            // next removal.
+            // The cursor may count more removed members than this cluster has. Lower that count, or the next removal
+            // would not be detected as a gap.
             if feed.page.hasGap {
                 feed.page.cursor.gone = min(feed.page.cursor.gone, UInt64(self.ringChange.banned.count))
             }

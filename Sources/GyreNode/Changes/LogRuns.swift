@@ -8,7 +8,7 @@ package import GyreMessages
 package struct LogRuns: Field, Equatable {
     private struct Run: Equatable {
         let id: UInt64
-        /// No position after this one was issued under `id` in this history.
+        /// The last log position that belongs to this run. A feed token of this run with a later position is invalid.
         var end: UInt64
     }
 
@@ -16,7 +16,7 @@ package struct LogRuns: Field, Equatable {
     package static let countMax = 1_024
 
     package let epoch: UInt64
-    /// Oldest first.
+    /// The finished runs, oldest first.
     private var earlier: [Run] = []
     private var current: Run
 
@@ -29,7 +29,7 @@ package struct LogRuns: Field, Equatable {
     /// The ID that new tokens carry.
     package var currentID: UInt64 { self.current.id }
 
-    /// Whether `place` belongs to this history.
+    /// Whether `place` names a known run and lies at or before that run's end.
     package func contains(_ place: FeedPlace) -> Bool {
         func matches(_ run: Run) -> Bool { run.id == place.epoch && place.position <= run.end }
         return matches(self.current) || self.earlier.contains(where: matches)

@@ -6,7 +6,7 @@ import GyreStorage
 import NIOCore
 
 extension ChangeLogState {
-    /// The state that the disk has recorded.
+    /// Restores the log's state from the data that was recovered from the disk.
     init(_ recovered: RecoveredState, _ document: RegionDocument, _ options: RegionOptions, at now: Instant) {
         let watchLeft = options.watchSpan / 24 * Int64(min(24, document.watchedFor))
         // If the stored `LogRuns` cannot be decoded, their feed tokens are treated as a gap, which is safe.
@@ -32,8 +32,8 @@ extension Node {
         UInt64((self.watchedFor.seconds / self.options.regions.watchSpan.seconds * 24).rounded(.up))
     }
 
-    /// Adopts another member's remaining time for feed readers, but only if it is much longer than the local one.
-    /// Otherwise members would keep the log on forever by echoing each other.
+    /// Extends the time for which the log is kept for feed readers to another member's remaining time, but only if that
+    /// is much longer than the local time. Otherwise members would keep extending each other's time forever.
     mutating func noteWatched(elsewhereFor milliseconds: UInt64) {
         let whole = self.options.regions.watchSpan
         let span = TimeSpan.milliseconds(min(Int64(clamping: milliseconds), whole.wholeMilliseconds))
@@ -63,8 +63,8 @@ extension Node {
         }
     }
 
-    /// A new ID for an epoch or a run. It depends on the node's start time, so a copy of the node chooses a different
-    /// ID.
+    /// Returns a new ID for an epoch or a run. It depends on the node's start time, so a node that is started from a
+    /// copy of this disk chooses a different ID.
     private func newLogID() -> UInt64 { self.regions.nextTag() & 0xFFFF_FFFF | 1 << 32 }
 
     mutating func onLogTurned(_ extent: LogExtent) {

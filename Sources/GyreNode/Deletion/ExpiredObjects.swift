@@ -13,7 +13,7 @@ struct ExpiryScan {
     var position: EndingPlace?
     /// How far the last page advanced in the expiry index.
     var progressMilliseconds: UInt64?
-    /// The last page lists the values that expired before this time.
+    /// The cutoff of the last requested page, which lists the values that expired before this time.
     var cutoff = WallTime(milliseconds: 0)
     /// While the clock is not trusted, only values that were written since this time are removed.
     var trustedSince: WallTime?
@@ -113,11 +113,11 @@ extension Node {
         }
     }
 
-    /// When the next page is due. Clients have priority, but expired values must not accumulate.
+    /// The time at which the next page is due. Clients have priority, but expired values must not accumulate.
     ///
-    /// A page's progress is the time between its first and last expiry. Progressing twice as fast as the clock is
-    /// enough, even with a backlog from a period in which the clock was not trusted. If so many values expire at once
-    /// that a page takes longer than its progress, the scan pauses for half of the time.
+    /// A page's *progress* is the time between its first and last expiry. The scan aims to progress twice as fast as
+    /// the clock, which also works off a backlog from a period in which the clock was not trusted. If a page takes
+    /// longer to process than its progress, the scan pauses for as long as the page took.
     private var restAfterExpired: Instant {
         let most = self.now.rest(3, since: self.expiry.beganAt)
         guard let passed = self.expiry.progressMilliseconds else { return most }

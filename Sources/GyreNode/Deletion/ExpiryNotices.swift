@@ -38,7 +38,7 @@ extension Node {
 
     mutating func reportStored(_ change: RecordChange, of name: ObjectName) {
         let footprint = change.footprints.new
-        // The expiry index has only the earliest expiry among a key's siblings.
+        // The expiry index has only the earliest expiry among a key's siblings, so report a later one in the event.
         let end = self.mergesByRules(in: name.bucket) ? footprint.endByRules : footprint.end
         let isUnindexed = footprint.hasMixedEnds && end != .max && end > self.now.wall.milliseconds
         let expiry = isUnindexed ? WallTime(milliseconds: end) : nil

@@ -15,7 +15,7 @@ struct LingeringTombstones {
 
     private var dueAt: [TombstoneMark: Instant] = [:]
 
-    /// Takes the complete listing of a token range, and returns the tombstones that have been listed for too long.
+    /// Returns the keys whose tombstones have stayed listed for too long. `listed` must cover the whole token range.
     mutating func takeDue(
         among listed: [RoundEntry], from: Token, through last: Token, at now: Instant, delay: TimeSpan
     )

@@ -10,7 +10,7 @@ protocol TombstoneHost: NodeContext, ~Copyable {
     /// A hash of the members and rings of all regions. A round ends if it changes.
     var collectionView: UInt64 { get }
     var ringsOfAllRegions: [Ring] { get }
-    /// Whether no data is moving between owners. Such data may be older than a tombstone.
+    /// Whether tombstones may be collected. Not while data moves between owners, because it may be older than they are.
     var mayCollect: Bool { get }
     var hasHints: Bool { get }
     var tagsHoldingRecords: [UInt64] { get }
@@ -51,7 +51,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
     private var nextAt = Instant.start
     /// The token at which the next round begins.
     private var from = Token(rawValue: 0)
-    /// How many tombstones each owner is asked for. It grows while the lists are full, and shrinks otherwise.
+    /// How many tombstones each owner is asked for. It grows while owners have more than that, and shrinks otherwise.
     private var count = 0
     /// This node's part in a round, whichever node leads it.
     private var part: TombstonePart?
@@ -165,8 +165,9 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
 
     /// The shortest pause after a completed round.
     ///
-    /// Among n members a round costs about n² messages, so a pause proportional to n keeps the rate of each member
-    /// constant. A round that covered only part of the ring had full lists, and the backlog must not wait.
+    /// Among n members a round costs about n² messages, so a pause proportional to n keeps each member's message rate
+    /// constant. There is no pause after a round that covered only part of the ring, because more tombstones are
+    /// waiting.
     private func spacing(after round: TombstoneRound, _ host: borrowing Host) -> TimeSpan {
         guard round.coversRing, round.members.count > DeletionOptions.unspacedMembersMax else { return .zero }
         return host.options.deletion.retryInterval * Int64(round.members.count) / 2
@@ -336,8 +337,8 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
             && part.hintsMet == self.hintsMet
     }
 
-    /// Records that the get or lock operation `tag` has read a hint. The hint may be older than a tombstone that all
-    /// owners have.
+    /// Records that the get or lock operation `tag` has read a hint. The hint may contain a deleted value that the
+    /// operation could write back, so the round must wait for the operation.
     func noteHintRead(by tag: UInt64) {
         self.hintsMet &+= 1
         self.hintReaders.append(tag)

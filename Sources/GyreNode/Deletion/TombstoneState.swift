@@ -4,7 +4,7 @@ import GyreStorage
 
 /// Options for the garbage collection of tombstones and expired values.
 package struct DeletionOptions: Sendable {
-    /// With more members than this, rounds without a backlog are half a `retryInterval` per member apart.
+    /// Above this many members, the pause between rounds without a backlog is at least `retryInterval` × members / 2.
     static let unspacedMembersMax = 5
     /// The maximum number of records whose siblings one owner joins after a round. The others wait for a later round.
     static let joinsMax = 64
@@ -33,7 +33,7 @@ package struct DeletionOptions: Sendable {
     package init() {}
 }
 
-/// A tombstone as its node listed it.
+/// The key and digest of a tombstone at the time when this node listed it.
 typealias ListedTombstone = (name: ObjectName, digest: RecordDigest?)
 
 /// A local record that a round of `TombstoneCollector` may collect.

@@ -11,7 +11,7 @@ import NIOCore
 extension Node {
     // MARK: - Queries
 
-    /// Whether every member reads `format`, including those that are down.
+    /// Whether the software of every member can read `format`. Members that are down count too.
     package func allMembersRead(_ format: FormatVersion) -> Bool { self.membership.allMembersRead(format) }
 
     /// Whether the local disk has adopted `format`. For most features, this is enough to use them.
@@ -48,9 +48,10 @@ extension Node {
         self.hasAdopted(format) || self.membership.mayLeadAdoption(of: format)
     }
 
-    /// Whether a record from another region may be stored, although that can raise the format of the local disk.
+    /// Whether a record from another region may be stored. Storing it can make the local disk adopt a newer format.
     ///
-    /// The other region sends a newer format only if it knows of no older node, but one may have joined a moment ago.
+    /// The other region sends a newer format only if it knows of no node with older software, but one may have just
+    /// joined.
     func mayAdoptFormat(of record: ByteBuffer) -> Bool {
         guard !self.hasAdopted(.largeValues) else { return true }
         let format = Siblings.requiredFormat(of: record)

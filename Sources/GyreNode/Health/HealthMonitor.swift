@@ -17,7 +17,7 @@ package struct NodeHealth: Hashable, Sendable {
 /// Tracks the symptoms from which a node judges its own health (docs/internals/membership.md#slow-nodes).
 struct HealthMonitor {
     static let reviewInterval = TimeSpan.milliseconds(100)
-    /// A longer gap between two steps means that the process was paused.
+    /// A gap between two steps that is longer than this means that the process was paused.
     static let pauseLeast = TimeSpan.milliseconds(50)
     /// If the process ran for longer than this between two ticks, it was overloaded.
     private static let busyLeast = TimeSpan.milliseconds(30)
@@ -32,7 +32,7 @@ struct HealthMonitor {
     private static let isolationLeast = TimeSpan.seconds(5)
     private static let slownessLeast = TimeSpan.seconds(10)
     private static let recoveryTime = TimeSpan.seconds(10)
-    /// A fault does not affect clients for this long, so that other nodes have time to report their own faults.
+    /// A node waits this long before it sends clients away, so that other nodes have time to report their own faults.
     private static let reactionDelay = TimeSpan.seconds(1)
 
     private(set) var health = NodeHealth(fault: nil, shedsClients: false)
@@ -55,7 +55,7 @@ struct HealthMonitor {
     var diskMovedAt: Instant
     /// Whether the disk has yet to answer the request that checks it.
     var isCheckingDisk = false
-    /// Enough nodes for a read have each sent this node a message at or after this time.
+    /// The latest time since which R − 1 peers, enough for a read, have each sent this node a message.
     var heardEnoughAt: Instant
 
     private var slowSince: Instant?
@@ -114,7 +114,8 @@ struct HealthMonitor {
         if fault == nil, now < self.recoversAt { fault = .recovering }
         self.faultSince = fault == nil ? nil : self.faultSince ?? now
         let hasWaited = self.faultSince.map { now.since($0) >= Self.reactionDelay } ?? false
-        // Never begin shedding during recovery, or nodes that recover together would shed once some are healthy.
+        // Never begin shedding clients during recovery. If many nodes recover together, the last would otherwise begin
+        // to.
         let mayShed = fault != .recovering || self.health.shedsClients
         self.health = NodeHealth(
             fault: fault, shedsClients: fault == .isolated || hasWaited && mayShed && !self.isClusterImpaired)
@@ -127,8 +128,8 @@ struct HealthMonitor {
         if self.pausedTime >= Self.window / 5 { return .pauses }
         // A node that is slow because it has much work is not faulty.
         if self.busyTime >= Self.window / 8 { return nil }
-        // Keep the diagnosis. When such a fault ends, reports of slow reads stop first, which would suggest a slow
-        // disk.
+        // Keep the diagnosis. When a network fault or pauses end, peers stop reporting slow reads before slow writes,
+        // and slow writes alone would be diagnosed as a slow disk.
         if self.health.fault == .slowNetwork || self.health.fault == .pauses { return self.health.fault }
         return report.contains(.reads) ? .slowNetwork : .slowDisk
     }

@@ -77,7 +77,7 @@ extension Node {
         return readReporters * 2 > reporters ? .reads : .writes
     }
 
-    /// Reads the members' reports after a change of their records, and returns the peers that have become stalled.
+    /// Updates the peers' health from their member records. Returns the peers whose disks have newly stalled.
     mutating func readMemberHealth() -> [NodeID] {
         let members = self.membership.members.filter { $0.state != .removed }
         let degraded = members.filter { $0.healthFault != nil && $0.healthFault != .isolated }

@@ -22,7 +22,7 @@ enum ProbeTag {
 /// How a node measures its peers, and which of them it asks last (docs/internals/membership.md#slow-nodes).
 extension Node {
     private static let probeInterval = TimeSpan.milliseconds(250)
-    /// Larger records are not timed, because they are slow at any peer.
+    /// Writes of records larger than this are not timed, because they are slow even at a healthy peer.
     static let timedBytesMax = 64 << 10
 
     // MARK: - Measuring
@@ -87,8 +87,8 @@ extension Node {
         }
     }
 
-    /// Sends a committed record to a slow owner, if no write to it is being timed. An owner that takes part in no
-    /// transaction would otherwise seem to have recovered.
+    /// Sends a committed record to a slow owner to measure its write latency, unless a write to it is already being
+    /// timed. Transactions avoid a slow owner, so without this probe it would seem to have recovered.
     mutating func probe(_ node: NodeID, with record: ByteBuffer, of name: ObjectName) {
         guard self.peers.watch.slowCount > 0, let index = self.peers.watch.index(of: node),
             self.peers.watch.peers[index].isSlow, record.readableBytes <= Self.timedBytesMax,
@@ -130,7 +130,7 @@ extension Node {
         return nodes.filter { !slow.contains($0) } + slow
     }
 
-    /// Returns the slowest of `places` that can be omitted while `suffices` remains true for the rest.
+    /// Returns the subset of `places` to skip: slow replicas, slowest first, as long as `suffices` holds for the rest.
     func avoidedPlaces(among places: SlotSet, of replicas: ReplicaSet, suffices: (SlotSet) -> Bool) -> SlotSet {
         var avoided = SlotSet()
         guard self.avoidsAnyPeer else { return avoided }

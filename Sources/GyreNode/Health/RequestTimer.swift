@@ -90,7 +90,7 @@ struct RequestTimer {
     /// A lower bound on the peer's current latency.
     func delay(at now: Instant) -> Int64 { max(self.oldestAge(at: now), min(self.latestRound, self.previousRound)) }
 
-    /// The latency with which other peers are compared; nil if too little is known.
+    /// This peer's latency, as a baseline for judging other peers; nil if it has no pending or recent request.
     func reference(at now: Instant) -> Int64? {
         guard self.isWaiting || self.answeredAt.map({ now.since($0) < Self.referenceMemory }) ?? false else {
             return nil

@@ -59,7 +59,7 @@ struct HintTarget {
     /// The size of the current batch, in bytes and in hints.
     var bytes = 0
     var count = 0
-    /// The largest number of hints for this target that the disk has reported when it dropped a hint.
+    /// The largest backlog of hints for this target that the disk has reported. It determines the delivery rate.
     var most: UInt64 = 0
 
     /// The rate, in hints per second, that delivers the backlog within `drainSpan`.

@@ -104,8 +104,9 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     /// The author ID under which this node coordinates writes in place of `target`.
     ///
-    /// A context entry `(author, n)` claims all of the author's dots up to n, which is true only while the hint is stored
-    /// here. The author therefore changes whenever a hint is dropped (docs/internals/causality.md).
+    /// A context entry `(author, n)` claims that the writer has seen all of the author's dots up to n. This node has
+    /// those dots only while it stores their hints, so the author ID changes whenever a hint is dropped
+    /// (docs/internals/causality.md).
     func fallbackAuthor(for target: NodeID, _ host: inout Host) -> NodeID {
         if let author = self.authors[target] { return author }
         let author = host.drawTemporaryAuthor()
@@ -362,7 +363,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         self.storeMissedNodes(&host)
     }
 
-    /// A node that does not own the partition has reported that `owner` lacks a write in it.
+    /// Handles a report, from a node that does not own the partition, that `owner` lacks a write in it.
     func onMissedWrite(in partition: Int, by owner: NodeID, _ host: inout Host) {
         guard partition < host.options.partitionCount, owner != host.me, host.membership.record(of: owner) != nil,
             host.ring.owners(of: PartitionID(index: partition)).contains(host.me)

@@ -75,7 +75,7 @@ extension Node {
                     .badRequest(
                         "partition \(partition) does not exist; the cluster has \(shape.partitionCount) partitions")))
         }
-        // A key that is missing from a rebuilding replica may still exist in the cluster.
+        // Refuse while rebuilding: a key that is missing from this replica may still exist in the cluster.
         guard !self.isNoMember, !self.isRebuilding(shape.tokens(of: partition).lowerBound) else {
             return self.answer(target, .failed(.notMember))
         }

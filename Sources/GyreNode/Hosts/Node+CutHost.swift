@@ -37,7 +37,7 @@ extension Node {
     mutating func finishCutWork() {
         for reply in self.cuts.finishWork(&self) {
             self.onStorage(reply)
-            // Without the cut, each reply would have been a separate step.
+            // Finish the step after each reply, as if the replies had arrived one by one without the delay.
             self.finishStep()
         }
     }

@@ -64,7 +64,7 @@ extension Node: TombstoneHost {
             }
             return nil
         }
-        // Rewriting a key aborts a `WATCH`, so wait longer if it would only drop the tallies of removed fields.
+        // A rewrite aborts a `WATCH` on the key, so wait longer if it would only drop counter data of removed fields.
         let hasOnlyHidden = !isDropped && siblings.versions.count == 1
         guard siblings.hasRested(at: hasOnlyHidden ? self.collectedBefore(self.now) : self.now.wall),
             self.believesExpiries(of: siblings)
@@ -80,7 +80,7 @@ extension Node: TombstoneHost {
     }
 
     mutating func tryToJoinSiblings(of entry: RoundEntry, isLedHere: Bool) -> Bool {
-        // Only one region merges the siblings. Otherwise the results of the merges would be siblings again.
+        // Only one region merges the siblings. If two did, their merged versions would be siblings of each other.
         let home = self.buckets.table.properties(of: entry.name.bucket)?.home
         guard home.map({ $0.region == self.regions.name }) ?? isLedHere,
             self.ring.owners(of: self.ring.partition(of: entry.name.token)).first == self.me

@@ -31,7 +31,7 @@ extension Node {
         guard let change else { return }
         if self.notices.reportsStored, change.effect != .ballotOnly { self.reportStored(change, of: name) }
         guard self.options.trees.isOn else { return }
-        // A leaving node must check a partition again even if it has already found it empty.
+        // The write may have refilled a partition that this leaving node had found empty, so restart that check.
         if self.membership.me.state == .leaving { self.ringChange.cleanCount = 0 }
         if !self.ringChange.handovers.isEmpty {
             self.ringChange.spoilHandover(of: self.trees.leaf(of: name.token).partition)

@@ -28,8 +28,8 @@ struct ClusterIdentity {
     /// Whether the node may propose the first ring of a cluster.
     var mayFound: Bool { self.id == nil && !self.hasYielded }
 
-    /// Whether the stored ring and members are left over from before the node took the ID `noted`. The ID is synced
-    /// first, so a crash can leave them behind.
+    /// Whether the stored ring and members date from before the node adopted `noted`, the cluster ID in its data
+    /// directory. The ID is synced before they are replaced, so a crash can leave the old ones behind.
     static func isStale(_ ring: RingState, noted: ClusterID?, holdsObjects: Bool) throws(ForeignStoreError) -> Bool {
         guard let noted, ring.anyClusterID != noted else { return false }
         guard let stored = ring.clusterID else { return ring.version == 0 }

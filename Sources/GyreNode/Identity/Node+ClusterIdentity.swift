@@ -12,7 +12,7 @@ extension Node {
     /// without IDs.
     package var clusterID: ClusterID? { self.identity.id }
 
-    /// The name of the unreachable owner, if any, that has the same address as the dialing node `peer`.
+    /// The name of an unreachable owner whose address is now used by a different node, `peer`; nil if there is none.
     package func missingOwner(at address: PeerAddress, for peer: NodeID) -> String? {
         guard self.ringState.version > 0 else { return nil }
         for owner in self.baseOwners where owner.node != peer && !self.isReachable(owner.node) {
@@ -87,7 +87,7 @@ extension Node {
 
     /// Takes the ID of another cluster, and discards the members and the ring that this node knew.
     private mutating func joinAfresh(_ id: ClusterID?) {
-        // A ring that is being stored would take effect afterward, so wait until the dial is repeated.
+        // A ring that is still being stored would undo the discard below. Do nothing now; the next dial retries.
         guard self.ringChange.keepsInFlight == 0 else { return }
         self.setClusterID(id, keeping: [])
         self.identity.hasYielded = true

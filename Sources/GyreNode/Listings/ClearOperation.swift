@@ -19,8 +19,8 @@ struct ClearOperation {
         case fixing(Moment, isDateFixed: Bool)
         /// The owners list their objects up to the token `last`. They must answer before `ends`.
         case listing(ClearRequest, last: Token, ends: Instant)
-        /// The page had nothing to delete. Key counts are collected until `ends`, to skip empty partitions after
-        /// `next`.
+        /// The page had nothing to delete. The owners' key counts are collected until `ends`, so that the next page can
+        /// skip the empty partitions after `next`.
         case counting(ClearRequest, next: ListPosition, ends: Instant)
         /// The listed keys are being deleted. The next page begins at `next`.
         case deleting(ClearRequest, next: ListPosition?)
@@ -55,8 +55,8 @@ struct ClearOperation {
         guard self.sent < self.victims.count, self.failure == nil else { return false }
         var window = Self.deletesMax
         if case .locked = self.victims[self.sent].way {
-            // Raise the number of concurrent locks gradually. On busy owners, a full burst of locks can time out
-            // together, and every retry of the page would do the same.
+            // Raise the number of concurrent locks gradually. On busy owners, `deletesMax` locks requested at once can
+            // all time out, and would do so again on every retry of the page.
             let completed = self.sent - self.pending
             window = min(window, Self.deletesMax / 8 + completed / 2)
         }

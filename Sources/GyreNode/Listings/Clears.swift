@@ -289,7 +289,8 @@ extension Node {
                             isLiving: heads.exists))
                     continue
                 }
-                // A plain delete is needed only if a stale owner still has an old version.
+                // The key is not cleared as a whole. Send a plain delete only if a stale owner still has an old
+                // version.
                 if versions.count == merged.versions.count { continue }
             }
             guard versions.contains(where: goes) else { continue }
@@ -326,7 +327,8 @@ extension Node {
             let end = unsent.map { ListPosition(of: $0.name.token) } ?? next
             return self.endClear(index, .cleared(ClearedKeys(deleted: deleted, next: end)))
         }
-        // The next page begins at the failed key, so the client retries it. A page without progress fails.
+        // The next page begins at the failed key, so the client retries it. Report the failure only if nothing was
+        // done.
         let hasComeForward = deleted > 0 || position > request.from
         self.endClear(
             index, hasComeForward ? .cleared(ClearedKeys(deleted: deleted, next: position)) : .failed(failure))

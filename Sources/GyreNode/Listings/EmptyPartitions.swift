@@ -10,7 +10,7 @@ struct EmptyPartitions {
     private let partitions: ClosedRange<Int>
     private let partitionCount: Int
     private let ringHash: UInt64
-    /// R of the bucket.
+    /// The bucket's read quorum, R: the number of owners that must report a partition as empty.
     private let needed: Int
     /// The nodes that were asked and have not answered.
     private var waiting: [NodeID]
@@ -62,7 +62,7 @@ struct EmptyPartitions {
     }
 
     private mutating func add(_ counts: KeyCounts) {
-        // Owners in different rings do not form a quorum.
+        // Ignore counts from a node with a different ring, because owners from different rings do not form a quorum.
         guard counts.ring == self.ringHash, counts.counts.count == self.partitionCount else { return }
         for partition in self.partitions {
             guard let count = counts.counts[partition] else { continue }

@@ -27,7 +27,7 @@ struct ListOperation {
     static let countMax = 64
     /// The number of rounds of requests to owners after which a page is returned even if it is not full.
     static let roundsMax = 64
-    /// The total size of the names at which a page is returned even if it has fewer names than requested.
+    /// A page is returned once its names total this many bytes, even if it has fewer names than requested.
     static let bytesMax = 2 << 20
     /// An owner is excluded if it does not answer within the client's timeout divided by this number.
     static let roundTimeoutDivisor: Int64 = 4

@@ -223,7 +223,7 @@ extension Node {
                 merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
                 ? Heads(merged.versions, at: self.now.wall).exists
                 : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
-            // A `ClusterSurvey` lists expired values and end marks too: they would beat another cluster's older value.
+            // A `ClusterSurvey` also lists expired values and end marks, which could override another cluster's value.
             let isShown = operation.target.isSurvey ? !merged.versions.isEmpty : isLive
             findings.append(ListFinding(name: name, isLive: isShown, pages: pages))
         }

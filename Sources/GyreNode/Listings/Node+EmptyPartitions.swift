@@ -21,7 +21,7 @@ extension Node {
         }
         let partitions =
             self.ring.partition(of: tokens.lowerBound).index...self.ring.partition(of: tokens.upperBound).index
-        // Listing an empty partition takes up to R requests, and the counts take one for each peer.
+        // Listing an empty partition costs up to R requests, and collecting the key counts costs one per peer.
         let saved = own.emptyPartitionsExpected(among: partitions.count, beforeKeys: keysWanted) * own.needed
         guard !peers.isEmpty, saved > peers.count else { return nil }
         var empty = EmptyPartitions(partitions: partitions, own: own, asked: peers)

@@ -82,7 +82,8 @@ extension Node {
         return .refused
     }
 
-    /// How long an owner keeps a lock for a holder that has gone silent. Older versions need longer for their writes.
+    /// How long an owner keeps a grant for a holder that has gone silent. It is longer until the format `.quickLocks`
+    /// is adopted, because holders that run older versions have a longer lease.
     var leaseAtOwner: TimeSpan {
         self.hasAdopted(.quickLocks)
             ? TimeSpan(nanoseconds: self.options.lockLease.nanoseconds + 200_000_000) : self.options.lockFarewell

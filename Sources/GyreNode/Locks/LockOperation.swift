@@ -113,7 +113,7 @@ struct LockOperation {
     var owners: [NodeID] = []
     /// The ring generation in which the owners were chosen.
     var generation: UInt64 = 0
-    /// Whether the lock has fewer owners than its quorum requires, because all others were declared dead.
+    /// Whether fewer owners lock the key than the quorum requires, because all other owners were declared dead.
     var isLockedByFew = false
     var path = Path.undecided
     /// The replicas that are read, and their answers.
@@ -157,8 +157,8 @@ extension LockOperation {
     /// write that needs no lock.
     private static let memory = TimeSpan.seconds(10)
 
-    /// A lock is renewed automatically when this much of its first lease remains. A slow disk thus gets more time
-    /// without making the wait after a holder's crash longer.
+    /// A lock is renewed automatically when this much of its first lease remains. This gives a write on a slow disk
+    /// more time, while the lease of a holder that has crashed still expires quickly.
     static let renewBefore = TimeSpan.seconds(1)
 
     /// Whether the object has been read and the grants have not been released.

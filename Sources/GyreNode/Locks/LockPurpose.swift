@@ -59,7 +59,8 @@ extension Node {
         let headOnly = if case .mergeSiblings = purpose { false } else { true }
         var get = GetRequest(name: name, headOnly: headOnly)
         if case .verify = purpose {
-            // The bucket may require all owners, and a ring change would then wait forever for a removed one.
+            // Use a majority. The bucket's R may require all owners, and a ring change would wait forever for a removed
+            // one.
             get.reads = .quorum
             get.primaryReads = .one
         }

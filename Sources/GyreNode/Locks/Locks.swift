@@ -100,7 +100,7 @@ extension Node {
         let isStrict = self.locks[index].strict != nil
         readers = self.slowestLast(readers)
         if isStrict { self.moveSilentOwnersLast(in: &readers, for: index) }
-        // Only the owners that lock a strict key are read, so they must be at least R.
+        // For a strict key only the owners that grant the lock are read, so there must be at least R of them.
         let least = isStrict ? overlap.raised(to: Needed(self.locks[index].needs.all, 0)) : overlap
         var chosen = SlotSet()
         var suffices = false
@@ -287,7 +287,7 @@ extension Node {
             let isStrict = self.locks[index].strict != nil
             if isStrict, !self.locks[index].isAppending, case .failed(let failure) = answer, failure.isRetryableConflict
             {
-                // The lock had ended at the coordinator, and nothing was written.
+                // The write's coordinator had already ended its grant and wrote nothing, so the lock can be retried.
                 if self.locks[index].purpose.isWrite, self.now.instant < self.locks[index].deadline {
                     self.chooseOthers(index, than: nil)
                     continue
@@ -295,7 +295,7 @@ extension Node {
                 response = .failed(.overloaded)
             }
             if case .stored(_, let acks, let needed) = answer {
-                // A delete of a missing key stores nothing that would end the promise.
+                // A delete of a missing key stores no ballot, so let the release withdraw the owners' promises.
                 if self.locks[index].read.record.readableBytes == 0,
                     self.locks[index].purpose.put?.metadata.isEnding ?? false
                 {
@@ -320,7 +320,8 @@ extension Node {
         if let coordination = self.transactions.requests.removeValue(forKey: id) { return self.release(coordination) }
         guard let tag = self.locks.tags[id], let index = self.locks.index(of: tag) else { return }
         if case .writing = self.locks[index].phase { return }
-        // No write will repair the stale owners, and a `WATCH` that reads fewer owners would keep failing.
+        // No write will follow, so repair the stale owners now. Otherwise a `WATCH` that reads fewer owners keeps
+        // failing.
         if self.now.instant < self.locks[index].writeBy { self.repairStale(index) }
         self.endLock(index, nil)
     }

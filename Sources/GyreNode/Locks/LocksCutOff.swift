@@ -7,8 +7,8 @@ extension Node {
     /// The maximum total wait of a lock while one of its owners is silent.
     private static let waitBesideSilence = TimeSpan.milliseconds(1_750)
 
-    /// Starts monitoring all readers of a queued lock for silence. It asks only one owner, and would not otherwise
-    /// notice that others have failed.
+    /// Starts monitoring all replicas of a queued lock request for silence. The request waits at only one owner, and
+    /// would not otherwise notice that the others have failed.
     mutating func lookAtOwners(_ index: Int) {
         for node in self.locks[index].replicas.readers where node != self.me {
             self.peers.quiet.look(at: node, self.now.instant)

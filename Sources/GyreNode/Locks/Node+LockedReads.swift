@@ -119,7 +119,7 @@ extension Node {
             self.beginLease(index)
             guard outcome.isReading else { break }
             self.fetchLocked(index, from: self.me, whole: true)
-        // The owner uses an older protocol version that has no grants.
+        // The owner runs an older protocol version that answers with a read reply. Count that as its grant.
         case .asking: return self.onLockAnswer(from: node, tag, .granted)
         case .reading: break
         case .looking, .locked, .writing: return
@@ -127,7 +127,7 @@ extension Node {
         self.noteAnswer(index, from: node, outcome)
     }
 
-    /// Counts the first answer of a reader, and continues when it was the last one.
+    /// Records a reader's answer, ignoring duplicates, and completes the read once all readers have answered.
     mutating func noteAnswer(_ index: Int, from node: NodeID, _ outcome: FetchOutcome) {
         let tag = self.locks.tag(index)
         guard self.locks[index].replicas.isWaiting(for: node) else { return }
@@ -170,8 +170,8 @@ extension Node {
         }
         let name = self.locks[index].name
         let readOptions = self.locks[index].readOptions
-        // An owner that the journal's tail cannot repair could not prepare later tails either, so it needs the whole
-        // record.
+        // Read the whole record if the journal's tail cannot repair a stale owner. Such an owner could not prepare the
+        // transaction's later appends either.
         let canRepair =
             transaction == nil || self.locks[index].strict != nil || readOptions.headOnly || readOptions.after == nil
             || !Siblings.isTail(record)

@@ -123,7 +123,7 @@ struct BackupCommand: AsyncParsableCommand {
         }
     }
 
-    /// SIGINT and SIGTERM cancel the backup, which then reports its failure and releases its lease.
+    /// Runs the backup. SIGINT or SIGTERM cancels it, after which it reports its failure and releases its lease.
     private static func runUntilSignal(_ backup: Backup, _ meter: WorkMeter) async throws -> BackupReceipt {
         let received = ReceivedSignal()
         let work = Task { try await backup.run() }

@@ -6,8 +6,8 @@ struct BackupPlace {
     /// The name of the selected backup, or nil if none was named.
     let backup: String?
 
-    /// `path` is a destination or the directory of one backup. `backup` may also be a path, as shell completion
-    /// produces it.
+    /// `path` is a destination or the directory of one backup. `backup` is a backup's name, or a path that ends in the
+    /// name, as shell completion produces.
     init(_ path: String, backup: String?) throws {
         let named = backup.map { $0.split(separator: "/").last.map(String.init) ?? $0 }
         let (destination, folder) = try BackupLocation(path).open()

@@ -49,7 +49,8 @@ extension LoadFailures {
 }
 
 extension GyreError {
-    /// The cause and the remedy. The usual hints address a client that can change its request, which a restore cannot.
+    /// The cause of the error and its remedy. This replaces the client library's hints, which suggest changing the
+    /// request, because a restore cannot do that.
     fileprivate var reason: String {
         if self.isReadOnly { return self.message }
         switch self.code {

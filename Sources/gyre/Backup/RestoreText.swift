@@ -6,7 +6,7 @@ import NIOCore
 
 /// Formats the result of a restore as text or JSON.
 struct RestoreText {
-    /// The maximum number of newer keys listed on a terminal.
+    /// The maximum number of keys that a terminal lists as newer in the cluster than in the backup.
     private static let terminalKeysMax = 20
 
     let report: RestoreReport

@@ -6,7 +6,7 @@ import GyreReports
 
 /// Implements `--clean`.
 extension BenchCommand {
-    /// The minimum number of concurrent deletes. It can be high because their latency is not measured.
+    /// The minimum number of concurrent deletes. High concurrency is harmless, because their latency is not measured.
     private static let cleaners = 256
 
     /// Deletes only the keys that the benchmark wrote, because the bucket may contain other keys.

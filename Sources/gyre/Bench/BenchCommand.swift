@@ -314,7 +314,7 @@ private final class Interruption: Sendable {
     }
 }
 
-/// The results of a run, in a form that can leave the event loop.
+/// The results of a run, as a `Sendable` value that can be passed out of the event loop.
 struct BenchOutcome: Sendable {
     let tallies: [BenchOperation: BenchTally]
     let seconds: Double

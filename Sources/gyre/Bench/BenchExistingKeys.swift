@@ -6,9 +6,9 @@ import NIOCore
 
 /// Keeps a benchmark from overwriting or deleting the keys of an application.
 extension BenchCommand {
-    /// How many values are read at once. Each may have several megabytes.
+    /// How many values are read concurrently. The limit bounds memory, because a value can be several megabytes long.
     private static let readsAtOnce = 32
-    /// How many leading bytes identify a value of the benchmark.
+    /// The number of leading bytes that are compared to recognize a value that a benchmark wrote.
     private static let signatureBytes = 16
     private static let signature = BenchSettings.value(bytes: Self.signatureBytes)
 

@@ -68,7 +68,7 @@ struct KeyChooser {
     private let zipf: Zipf?
     /// The current number of keys. It grows during YCSB workload D.
     private(set) var keyCount: UInt64
-    /// The new keys whose puts are in flight, by client. As in YCSB, gets do not choose them or any later key yet.
+    /// The new keys whose puts are in flight, by client. As in YCSB, gets choose only keys below the lowest of these.
     private var adding: [Int: UInt64] = [:]
 
     init(workload: BenchWorkload, distribution: BenchDistribution, keyCount: UInt64) {

@@ -152,7 +152,7 @@ struct EarlierBench {
     let path: String
     /// Operations per second, by the name of the operation.
     let rates: [String: Double]
-    /// The JSON of each field. Results of older versions lack some.
+    /// The JSON text of each top-level field, by name. Results written by older versions lack some fields.
     private(set) var fields: [String: String]
 
     init(path: String) throws {

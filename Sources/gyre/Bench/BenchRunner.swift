@@ -34,7 +34,7 @@ struct BenchSettings: Sendable {
     /// If set, the run performs this operation (`put` or `insert`) once for every key instead of measuring the
     /// workload.
     var loads: BenchOperation?
-    /// Whether the run ends once most operations fail.
+    /// Whether the run stops early if most operations fail.
     var givesUp = false
     /// If set, the run deletes these keys instead of measuring the workload.
     var deletes: BenchMarks?
@@ -52,8 +52,8 @@ struct BenchSettings: Sendable {
     /// separate the keys from an application's.
     var keyPrefix: String { self.resp.isEmpty ? "key" : "\(self.bucket):key" }
 
-    /// The value of every key. It is independent of `--seed`, and a shorter value is a prefix of a longer one, so that a
-    /// later run can recognize it.
+    /// Returns the value that the benchmark writes to every key. It is independent of `--seed`, and a shorter value is
+    /// a prefix of a longer one, so that a later run can recognize it.
     static func value(bytes: Int) -> ByteBuffer {
         var random = SeededRandom(seed: 42).split("value")
         return ByteBuffer(bytes: (0..<bytes).map { _ in UInt8(truncatingIfNeeded: random.next()) })

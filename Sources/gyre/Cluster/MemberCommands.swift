@@ -44,7 +44,8 @@ struct ChangeWaiter {
                     if !self.isQuiet { StandardStreams.writeError("\(what): \(line)") }
                 }
             } else if hasAskedNodeLeft {
-                // The client could reach only the leaving node, through its admin socket, and that node has stopped.
+                // Done: the client could reach only the leaving node, through its admin socket, and that node has
+                // stopped.
                 return
             }
             guard clock.now - moved < stallTimeout else {
@@ -100,7 +101,7 @@ struct JoinCommand: AsyncParsableCommand {
                         "\(name) has already joined", json: self.cluster.json,
                         [("node", .text(name)), ("done", .bool(true))])
                 }
-                // The note is composed first, so that a failed status request ends the command before the join begins.
+                // Get the note first, so that a failure of its status request ends the command before the join begins.
                 let note = try await Self.strictnessNote(client)
                 try await client.change(.join(name))
                 if let note { StandardStreams.writeError("note: \(note)") }
@@ -232,7 +233,7 @@ struct RemoveCommand: AsyncParsableCommand {
         }
     }
 
-    /// The state of the rebuild, or nil after a warning. The removal has succeeded, so the command must not fail here.
+    /// Returns the state of the rebuild. On failure, warns and returns nil, because the removal itself has succeeded.
     private static func rebuild(_ client: GyreClient) async -> RebuildSummary? {
         do throws(GyreError) {
             return RebuildSummary(try await client.gatherStatus(), try await client.ringReport())

@@ -77,7 +77,7 @@ struct RepairCommand: AsyncParsableCommand {
         return options
     }
 
-    /// Shows progress until the repair is over, then the receipt.
+    /// Shows progress until the repair is over, and then prints its summary.
     private func follow(_ first: RepairProgress, _ client: GyreClient) async throws {
         let clock = ContinuousClock()
         let start = clock.now
@@ -85,7 +85,8 @@ struct RepairCommand: AsyncParsableCommand {
         var progress = first
         var heard = start
         var moved = start
-        // The total grows as nodes report their parts. Keep the maximum, because a restarted node briefly reports none.
+        // The number of planned comparisons grows as nodes report. Keep the maximum: a restarted node briefly reports
+        // 0.
         var planned = first.planned
         while !progress.isOver {
             try await Task.sleep(for: Self.pollInterval)

@@ -31,8 +31,8 @@ extension StatusSummary {
         return isShort ? text.filter { $0 != " " && $0 != "i" && $0 != "B" } : text
     }
 
-    /// Formats the remaining partitions, rate and remaining time. The short form omits the last two, which then get a
-    /// separate line.
+    /// Formats a transfer's remaining partitions, rate and remaining time. The short form has only the partitions; the
+    /// rate and time are then printed on a separate line.
     private static func text(of transfer: Transfer?, _ isShort: Bool) -> String {
         guard let transfer else { return "-" }
         if transfer.bytesPerSecond == 0 || isShort { return "\(transfer.partitionsLeft)" }

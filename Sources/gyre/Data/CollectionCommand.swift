@@ -87,7 +87,7 @@ struct CollectionCommand: AsyncParsableCommand {
         guard found.kind != .stream else {
             throw CommandFailure(.usage, "the value is a stream; read it with XRANGE in redis-cli")
         }
-        // The parts are escaped already, and `writeLine` would escape the tab between them on a terminal.
+        // Use `write`: the name and value are already escaped, and `writeLine` would escape the tab between them.
         for member in found.all { StandardStreams.write((Self.line(member, found.kind) + "\n").utf8) }
     }
 

@@ -79,7 +79,7 @@ struct ExplainCommand: AsyncParsableCommand {
             let parts = dot.split(separator: ":")
             guard parts.count == 2 else { return dot }
             if let name = names[String(parts[0])] { return "\(name):\(parts[1])" }
-            // A node may write under a renewed ID, whose first half equals that of its node ID.
+            // The dot may use a later author ID of a node. Such an ID has the same first eight digits as the node's ID.
             guard let node = explanation.nodes.first(where: { $0.node.prefix(8) == dot.prefix(8) }) else { return dot }
             return "\(node.name)/\(dot.dropFirst(8))"
         }

@@ -33,7 +33,7 @@ struct PutCommand: AsyncParsableCommand {
         ReplicaCountText?
     @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
     var strict = false
-    // One causal context in 64 begins with a dash, so the next word is always taken as the option's value.
+    // `.unconditional` takes the next word as the value even if it begins with a dash, as one context in 64 does.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
     @Flag(help: "Add the value as a sibling instead of replacing existing values.") var blind = false
@@ -118,7 +118,7 @@ struct DeleteCommand: AsyncParsableCommand {
         ReplicaCountText?
     @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
     var strict = false
-    // One causal context in 64 begins with a dash, so the next word is always taken as the option's value.
+    // `.unconditional` takes the next word as the value even if it begins with a dash, as one context in 64 does.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
 

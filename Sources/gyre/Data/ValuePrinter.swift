@@ -20,7 +20,7 @@ struct ValuePrinter {
     /// Prints the values, or the `members` of a collection. Throws `ExitCode.notFound` if there is nothing to print.
     func print(_ result: GetResult, _ members: StoredCollection?) throws {
         let collection = self.raw ? nil : members
-        // A hash whose fields have all expired is still stored.
+        // A hash whose fields have all expired is still stored, but must be reported as not found.
         if !result.isFound || collection.map({ $0.all.isEmpty && $0.kind != .stream }) == true {
             if self.json {
                 StandardStreams.writeLine(

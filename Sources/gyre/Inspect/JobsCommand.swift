@@ -52,7 +52,7 @@ struct JobsCommand: AsyncParsableCommand {
         return job.total.map { "\(done) of \(Self.counted($0, unit))" } ?? Self.counted(done, unit)
     }
 
-    /// `unit` is a plural that ends in s.
+    /// Formats a count with its unit. `unit` must be a plural that ends in "s", which is dropped for a count of 1.
     private static func counted(_ count: UInt64, _ unit: String) -> String {
         "\(count) \(count == 1 ? unit.dropLast() : unit[...])"
     }

@@ -2,7 +2,7 @@ import GyreClient
 import GyreReports
 
 /// Prints the result of `look` once per interval, until SIGINT or SIGTERM. If the cluster does not respond, the error
-/// is shown and polling continues, because operators watch most during an outage.
+/// is shown and polling continues, because operators need this display most during an outage.
 func keepShowing(
     every interval: Duration, json: Bool, _ look: @escaping @Sendable () async throws -> [String]
 ) async throws {

@@ -45,8 +45,8 @@ struct ReplicasCommand: AsyncParsableCommand {
             "to apply this plan, run: gyre replicas \(count)\(plan.risks.isEmpty ? "" : " --force")")
     }
 
-    /// Returns the note about strict mode for `plan`, if any. Lowering N below the number of nodes creates fallback
-    /// nodes, just as adding a node does.
+    /// Returns a note if the Redis databases will not be strict after `plan`. That can happen when N falls below the
+    /// number of nodes, because some nodes then become fallbacks.
     private static func note(on plan: ReplicasPlan?, _ client: GyreClient) async throws -> String? {
         guard let plan else { return nil }
         return try await client.strictnessNote(owners: plan.shares.count, replicas: plan.after.replicas)

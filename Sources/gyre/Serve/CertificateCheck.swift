@@ -15,9 +15,9 @@ enum CertificateCheck {
         }
     }
 
-    /// If the process runs as root, switches to the node's user and returns that user's name. The check would be wrong
-    /// as root, which can read every key but would reject a key that belongs to the node's user. The node's user is
-    /// assumed to own the first of `paths` that root does not own.
+    /// If the process runs as root, switches to the node's user and returns that user's name. As root the check would
+    /// be wrong: root can read any private key file, and the check would reject a key file that the node's user owns.
+    /// The node's user is taken to be the owner of the first of `paths` that root does not own.
     private static func becomeOwner(of paths: [String]) -> String? {
         let owners = paths.compactMap { path in
             let file = URL(filePath: path).resolvingSymlinksInPath().path

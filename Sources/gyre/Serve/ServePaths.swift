@@ -3,7 +3,7 @@ import CoreFoundation
 import Glibc
 import GyreSystem
 
-/// The paths that a node writes to. Nothing here creates or locks a file, because `--check` may run beside the node.
+/// Checks the paths that a node writes to. No file is created or locked, because the node may be running already.
 enum ServePaths {
     /// The directory that the setting `data` refers to.
     static func dataDirectory(_ setting: String) throws(CommandFailure) -> String {

@@ -16,7 +16,7 @@ final class ServeSettings {
             "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "send-early", "region",
             "advertise-region", "region-links", "change-log", "strict-redis", "resp-cluster", "hold-format",
         ] + TLSServeFlags.names + AuditFlags.names)
-    /// Other names of settings. Client commands and bucket properties use these for R and W.
+    /// Maps aliases to setting names. Client commands and bucket properties use these short names for R and W.
     static let aliases = ["r": "reads", "w": "writes"]
     /// The settings that may have several values.
     private static let lists: Set<String> = ["seed", "http-allowed-host", "audit-bucket"]
@@ -111,7 +111,7 @@ final class ServeSettings {
         return value
     }
 
-    /// The name of a setting for a message. It has dashes if the value came from a flag.
+    /// The name of a setting as shown in an error message: `--name` if its value came from a flag, otherwise `name`.
     func label(_ name: String) -> String { self.origins[name] == .flag ? "--\(name)" : name }
 
     private func refusal(_ name: String, _ wanted: String, _ text: String) -> CommandFailure {
@@ -130,8 +130,8 @@ final class ServeSettings {
         try self.value(flag, name, mustBe: "on or off", SwitchText.value)
     }
 
-    /// Reads a setting whose value is one of a few case-insensitive words. Any spelling of "on" is read as the word
-    /// `on`, and any spelling of "off" as `off`.
+    /// Reads a setting whose value is one of a few case-insensitive words. A synonym of "on", such as `true`, is
+    /// replaced by the `on` parameter. A synonym of "off" is replaced by "off".
     func mode<Mode>(
         _ flag: String?, _ name: String, mustBe wanted: String, on: String, _ read: (String) -> Mode?
     ) throws -> Mode? {

@@ -193,7 +193,8 @@ struct ChosenNodes: ParsableArguments {
         var answers: [MemberAnswer<Asked.Answer>] = []
         for member in members where self.names.contains(where: { isCalled(member, $0) }) {
             answers.append(await client.inquire(question, of: member, timeout: timeout))
-            // Only the first node's denial aborts. After that, the summary must show which nodes applied a change.
+            // Throw a denial only from the first node. Later, the summary must show which nodes have applied the
+            // change.
             if answers.count == 1, case .failure(let error) = answers[0].result, error.isDenied { throw error }
         }
         return answers

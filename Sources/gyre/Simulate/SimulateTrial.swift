@@ -3,7 +3,7 @@ import GyreBackup
 import GyreSimulator
 import GyreSystem
 
-/// `gyre simulate --trial`: measures a cluster with the server's default settings against a target.
+/// `gyre simulate --trial`: simulates a cluster with default settings, and checks its measurements against targets.
 extension SimulateCommand {
     private static let messageTrial = "messages"
     private static let allSickNodeTrials = "sick-nodes"

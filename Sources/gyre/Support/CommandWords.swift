@@ -1,7 +1,7 @@
 import ArgumentParser
 
-/// Resolves command names. The name that another store uses for the same command is accepted as an alias. The name of a
-/// similar command, or a mistyped name, gives an error that suggests the right command.
+/// Resolves command names. Another store's name for the same command, such as `del`, is accepted as an alias. A
+/// mistyped name, or another store's command that has no exact equivalent, gives an error with a suggestion.
 enum CommandWords {
     /// Aliases, mapped to the commands that they stand for.
     private static let same = [

@@ -3,8 +3,8 @@ import Glibc
 
 /// Reads and checks the environment variables that begin with `GYRE_`.
 enum EnvironmentNames {
-    /// Variables that the project's scripts and tests read (`cluster/lib.sh`, `Tests`). They are often exported
-    /// together with the settings.
+    /// Variables that the project's scripts and tests read (`cluster/lib.sh`, `Tests`). They cause no warning, because
+    /// they are often exported together with the settings.
     private static let ofScripts: Set<String> = [
         "BINARY", "CLUSTER_HOME", "CLUSTER_PORT", "CLUSTER_REGION", "FUZZ", "FUZZ_SECONDS", "IDENTITY_ROUNDS",
         "OLD_BINARY",
@@ -47,8 +47,8 @@ enum EnvironmentNames {
         }
     }()
 
-    /// Kubernetes describes each service that is called gyre, or gyre-something, by variables such as GYRE_SERVICE_HOST, GYRE_PORT=tcp://… and
-    /// GYRE_PORT_7400_TCP_ADDR.
+    /// Whether Kubernetes set this variable. For each service named gyre or gyre-something, it sets variables such as
+    /// GYRE_SERVICE_HOST, GYRE_PORT=tcp://… and GYRE_PORT_7400_TCP_ADDR.
     private static func isOfKubernetes(_ name: String, _ value: String) -> Bool {
         name.contains("PORT") && value.contains("://")
             || ["SERVICE_HOST", "SERVICE_PORT", "_TCP_", "_UDP_", "_SCTP_"].contains(where: name.contains)

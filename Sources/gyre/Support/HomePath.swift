@@ -7,7 +7,8 @@ enum HomePath {
         path.hasPrefix("~") && access(path, F_OK) != 0 ? self.inHome(path) : path
     }
 
-    /// Expands a data directory. Earlier versions took `~` literally, and a node must not abandon a store that they created.
+    /// Expands `~` in a data directory's path, unless a store exists at the literal path. Earlier versions took `~`
+    /// literally, and a node must not abandon a store that they created.
     static func dataDirectory(_ path: String) -> String {
         guard path.hasPrefix("~") else { return path }
         return self.hasStore(path) ? path : self.inHome(path)
@@ -20,7 +21,7 @@ enum HomePath {
             || access(path, F_OK) == 0 && access(path, X_OK) != 0
     }
 
-    /// As in a shell, the path is unchanged if the user is unknown.
+    /// Replaces the leading `~` or `~USER`. As in a shell, the path is unchanged if the user is unknown.
     private static func inHome(_ path: String) -> String {
         let user = path.dropFirst().prefix { $0 != "/" }
         let rest = path[user.endIndex...]

@@ -37,13 +37,12 @@ struct KeyText: ExpressibleByArgument {
         self.bytes = bytes
     }
 
-    /// Prefixes `word` with the mark if it is an encoded key. Use this for words in positions where options are
-    /// allowed.
+    /// Prefixes `word` with `mark` if it is an encoded key, so that it is not parsed as an option.
     static func marked(_ word: String) -> String { Self.isEncoded(word) ? "\(Self.mark)\(word)" : word }
 
     static func isEncoded(_ word: String) -> Bool { word.hasPrefix(Self.option) }
     static func isMarked(_ word: String) -> Bool { word.first == Self.mark }
-    /// Removes the marks from an error message.
+    /// Removes each `mark` character from an error message.
     static func unmarked(_ text: String) -> String { text.filter { $0 != Self.mark } }
 
     /// The key as a string, or nil if it is not valid UTF-8.

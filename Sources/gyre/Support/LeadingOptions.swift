@@ -10,7 +10,7 @@ struct LeadingOptions {
     private let words: [String]
     private let names: [String]
 
-    /// Every option of `ClusterOptions`. Rendering the help takes time, so this is only read when it is needed.
+    /// The options of `ClusterOptions`. They are parsed from its help text, which is slow, so only on first use.
     private static let allowed = HelpEntries(ClusterOptions.self)
 
     /// Splits the arguments, which do not include the name of the program.

@@ -4,7 +4,7 @@ import Glibc
 import GyreReports
 
 /// The entry point of the process. Unlike ArgumentParser's own entry point, it rejects arguments that are not UTF-8,
-/// reports usage errors as JSON with `--json`, and fails if a command line did nothing.
+/// reports usage errors as JSON with `--json`, and fails if a key or value was mistaken for a request for help.
 @main
 enum Program {
     static func main() async {

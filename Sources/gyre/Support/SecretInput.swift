@@ -16,7 +16,7 @@ enum SecretInput {
         guard !line.isEmpty else {
             throw CommandFailure(.usage, "the first line of \(path) is empty; it must contain the secret")
         }
-        // UTF-16 without a byte order mark can be valid UTF-8 in which every other byte is zero.
+        // Reject zero bytes: UTF-16 text without a byte order mark can pass as UTF-8 in which every other byte is zero.
         guard !line.contains(0), let text = String(validating: line, as: UTF8.self) else {
             throw CommandFailure(.usage, "the first line of \(path) is not UTF-8 text; save the file as UTF-8")
         }
@@ -27,8 +27,8 @@ enum SecretInput {
         return text
     }
 
-    /// Removes a leading byte order mark and a trailing carriage return. A secret keeps both if it was read with `$(cat
-    /// FILE)` or in a similar way.
+    /// Removes a leading byte order mark and a trailing carriage return. A secret in an environment variable can
+    /// contain both if it was set with `$(cat FILE)`.
     static func unmarked(_ text: String) -> String {
         var bytes = TextFile.utf8(Array(text.utf8))
         if bytes.last == UInt8(ascii: "\r") { bytes.removeLast() }

@@ -8,8 +8,8 @@ enum StandardStreams {
     /// that descriptor and receive the process's output. Call this before anything else is opened.
     static func openMissing() {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
-            // `open` uses the lowest free descriptor. Opening write-only makes a read fail instead of returning no
-            // data.
+            // `open` returns the lowest free descriptor, which is this one. It is write-only, so that reading a closed
+            // standard input still fails instead of returning empty input.
             _ = open("/dev/null", O_WRONLY)
         }
     }

@@ -42,8 +42,8 @@ struct TLSClientFlags: ParsableArguments {
             key: self.key ?? EnvironmentNames.path("TLS_KEY") ?? (certificate == nil ? saved.key : nil))
     }
 
-    /// Whether the flag or the environment names a client certificate. In a node's environment, such as its container,
-    /// the variable normally names the node's certificate. There it counts only if the certificate belongs to a user.
+    /// Whether `--tls-cert` or GYRE_TLS_CERT names a client certificate. In a node's environment, such as its
+    /// container, the variable normally names the node's own certificate, so there it counts only if it names a user's.
     var namesCertificate: Bool {
         guard self.certificate == nil else { return true }
         guard let path = EnvironmentNames.path("TLS_CERT") else { return false }

@@ -24,7 +24,7 @@ struct TimeText: ExpressibleByArgument, Hashable, Sendable {
 extension TimeText {
     init(seconds: Int) { self.duration = .seconds(seconds) }
 
-    /// Shown as a default in help.
+    /// The text that the help shows when this duration is an option's default.
     var defaultValueDescription: String {
         self.milliseconds.isMultiple(of: 1_000) ? "\(self.milliseconds / 1_000)s" : "\(self.milliseconds)ms"
     }

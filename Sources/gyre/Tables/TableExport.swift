@@ -18,7 +18,7 @@ enum TableExport {
         var (writer, count) = (TableWriter(style), 0)
         func encode(to write: (ByteBuffer) throws -> Void) async throws {
             let cluster = try await RedisDatabases(client)
-            // A listing may return a key twice during a ring change.
+            // Skip duplicates, because a listing may return a key twice during a ring change.
             var seen = Set<UInt128>()
             try await cluster.list(bucket: bucket) { page in
                 let names = try page.filter { seen.insert(SourceKey(0, $0).digest).inserted }.map {

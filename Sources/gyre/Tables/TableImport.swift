@@ -145,7 +145,7 @@ struct TableImport {
             }
         }
         guard attempt < LoadMode.attemptsMax else { return plans }
-        // A client has created these keys since they were compared.
+        // A client has created these keys since they were compared, so compare and write them again.
         for case (let place, .failure(let error)) in plans.enumerated() where error.code == .exists {
             plans[place] = try await self.settle([keys[place]], [names[place]], attempt: attempt + 1)[0]
         }
@@ -182,11 +182,11 @@ struct TableImport {
         let missing = wanted.filter { row in
             others.firstIndex { self.isEqual(row, $0, at: now) }.map { others.remove(at: $0) } == nil
         }
-        // A retried put may have been stored twice.
+        // Remove every stored row that equals a wanted row, because a retried put may have been stored twice.
         others.removeAll { other in wanted.contains { self.isEqual($0, other, at: now) } }
         guard !missing.isEmpty || !others.isEmpty else { return .success(Plan(outcome: .equal)) }
         guard others.isEmpty || self.command.overwrite else { return .success(Plan(outcome: .conflict)) }
-        // An interrupted import may have written only some of the siblings.
+        // An interrupted import may have written only some of the siblings, so write only the missing ones.
         if others.isEmpty, !stored.rows.isEmpty { return .success(Plan(outcome: .written, rows: missing)) }
         let wasAbsent = if case .notFound = response { true } else { false }
         return .success(Plan(outcome: .written, rows: wanted, context: stored.context, wasAbsent: wasAbsent))
@@ -195,7 +195,8 @@ struct TableImport {
     private func isEqual(_ row: TableRow, _ stored: TableRow, at now: UInt64) -> Bool {
         guard row.hasValue(of: stored, at: now) else { return false }
         guard let expiry = stored.expiry else { return row.expiry == nil && row.ttl == nil }
-        // A TTL that started in an earlier import is restarted only with --overwrite.
+        // The row has no absolute expiry. A TTL that an earlier import started counts as equal, unless --overwrite is
+        // set.
         guard let wanted = row.expiry else {
             return !self.command.overwrite && (row.ttl != nil || self.bucket.timeToLive != nil)
         }

@@ -44,7 +44,7 @@ extension ClusterOptions {
             target.nodes = [EnvironmentNames.value("NODES") ?? ""].words
         }
         target.nodes = target.nodes.map(HomePath.expanded)
-        // The admin socket needs no authentication, and a broken client file must not lock its owner out.
+        // Skip the client file: the admin socket needs no credentials, and must stay usable if that file is invalid.
         if target.hasSocketsOnly { return target }
         var file = try ClientFile.find()
         let named = self.login.namedUser
@@ -86,7 +86,8 @@ extension ClientTarget {
             guard LocalNode.isStandardTaken else { throw error }
             return nil
         }
-        // An experimental cluster at the default address must never be mistaken for the machine's configured node.
+        // If another process, such as a test cluster, listens at the default address, use it and not the configured
+        // node.
         guard let node = found, node.isAtStandard || !LocalNode.isStandardTaken else { return nil }
         let answer = node.knock()
         self.hintIfUnreachable = "check that the node configured by \(node.origin) is running, or use --node HOST:PORT"

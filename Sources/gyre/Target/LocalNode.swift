@@ -29,7 +29,7 @@ struct LocalNode {
         var file: [String: [String]] = [:]
         // Names are not checked, because the file may be from another version or partly edited.
         if let path { file = try YAMLSettings.read(path, names: nil).mapValues(\.texts) }
-        // The packaged service does not see the environment of the user who runs the command.
+        // Ignore GYRE_ variables for the packaged file, because the service does not run in this user's environment.
         return LocalNode(origin: path ?? "GYRE_DATA") { name in
             (hasVariables ? EnvironmentNames.value(EnvironmentNames.spelt(name)) : nil) ?? file[name]?.first
         }

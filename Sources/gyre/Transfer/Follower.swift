@@ -47,7 +47,7 @@ final class Follower {
         let refresher = Task { await display.keepFresh() }
         let onWait = self.server.onWait
         self.server.onWait = { display.show(.blocked("waiting: \($0)")) }
-        // The closure also keeps the signal handlers alive, so that a second signal ends the final comparison.
+        // This closure also keeps `signals` alive, so that a second signal can still abort the final comparison.
         self.server.timeout = { withExtendedLifetime(signals) { stop.isMade.load(ordering: .relaxed) ? timeout : nil } }
         defer {
             refresher.cancel()
@@ -111,7 +111,7 @@ final class Follower {
         }
     }
 
-    /// Whether the result of a round that began at `status` is still valid.
+    /// Whether the server can be assumed not to have changed since `status`, which was read at the start of a round.
     private func isStillTrue(_ status: SourceStatus, since began: ContinuousClock.Instant) async throws -> Bool {
         if self.replica == nil, let hasChanged = try await self.server.status().hasChanged(since: status) {
             if !hasChanged { return true }

@@ -8,7 +8,7 @@ final class GzipReader {
     static let magic: [UInt8] = [0x1F, 0x8B]
 
     private static let pieceBytes = 256 << 10
-    /// The largest window, plus 16 to make zlib expect a gzip header and verify the checksum and length in the trailer.
+    /// zlib's largest window size (15), plus 16 to make it expect a gzip header and verify the gzip trailer.
     private static let windowBits: Int32 = 15 + 16
 
     private let name: String
@@ -16,7 +16,7 @@ final class GzipReader {
     /// On the heap, because zlib keeps the address of its stream.
     private let stream: UnsafeMutablePointer<z_stream>
     private var input = ByteBuffer()
-    /// The end of the file is valid only between members.
+    /// Whether a gzip member has just ended. The end of the file is valid only at that point.
     private var isBetweenMembers = false
 
     /// `readCompressed` returns the next chunk of the file, or an empty buffer at the end.
@@ -56,7 +56,7 @@ final class GzipReader {
         return output
     }
 
-    /// Returns the status of zlib.
+    /// Decompresses part of `input` into `output`, and returns zlib's status code.
     private func decompress(into output: inout ByteBuffer) -> Int32 {
         let stream = self.stream
         var status = Z_OK

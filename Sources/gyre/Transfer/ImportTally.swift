@@ -4,8 +4,8 @@ import NIOCore
 
 /// The outcomes of the keys in one pass of an import.
 struct ImportTally {
-    /// The raw values are the names in JSON output. In a pass that only compares, `written` and `deleted` are what a
-    /// writing pass would do.
+    /// What happened to one key. The raw values are the names in JSON output. In a pass that only compares, `written`
+    /// and `deleted` mean that the key would be written or deleted.
     enum Outcome: String, CaseIterable {
         case written, deleted, equal, expired, different, conflict, unsupported, failed
         case changedHere = "changed_in_gyre"

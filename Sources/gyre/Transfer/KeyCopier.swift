@@ -57,8 +57,8 @@ final class KeyCopier {
     private static let batchesMax = 4
 
     var rule = ImportRule()
-    /// The databases that had no keys in the cluster. The next pass writes to them without reading first, because such
-    /// a write supersedes nothing and loses to a client's write.
+    /// The databases that had no keys in the cluster. The next pass writes to them without reading first. That is safe
+    /// because such a write replaces no existing value, and a concurrent client write wins over it.
     var empty = Set<Int>()
     /// The databases in which the source has had keys, or the database that the user named.
     private(set) var databases = Set<Int>()
@@ -93,7 +93,8 @@ final class KeyCopier {
                 try await self.cluster.list(database) { keys in
                     let unseen = keys.filter { self.notes[$0.digest]?.pass != self.passes }
                     if let server = source as? SourceServer {
-                        // SCAN can miss keys that are created while it runs.
+                        // Ask the server for these keys directly, because SCAN can miss keys that are created while it
+                        // runs.
                         try await server.read(unseen, take)
                     } else {
                         try await take(unseen.map { SourceEntry($0) { nil } })
@@ -101,7 +102,8 @@ final class KeyCopier {
                     return true
                 }
             }
-            // An outstanding key that the source has deleted is in neither listing.
+            // Recheck outstanding keys that neither the source nor the cluster listed. The source may have deleted
+            // them.
             let unseen = self.outstanding.keys.filter { self.notes[$0.digest]?.pass != self.passes }
             try await (source as? SourceServer)?.read(unseen, take)
         }
@@ -251,8 +253,8 @@ final class KeyCopier {
                 items[place].copied = change.wanted
                 continue
             }
-            // A blind write becomes a sibling of a deleted or expired record, which lowers its size limit. Retry with a
-            // read.
+            // A write without a read becomes a sibling of any deleted or expired version, and so has a lower size
+            // limit. Retry with a read after that error, or if a client has created the key.
             let code = (error as? GyreError)?.code
             if isBlind && code == .tooLarge || code == .exists && attempt < LoadMode.attemptsMax {
                 items[place] = try await Self.settle(

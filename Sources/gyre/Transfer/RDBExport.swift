@@ -28,7 +28,7 @@ struct RDBExportOptions: ParsableArguments {
     }
 }
 
-/// Writes the Redis databases to an RDB file, which gets its name only when it is complete.
+/// Writes the Redis databases to a temporary RDB file, which is renamed to its final name once it is complete.
 struct RDBExport {
     let command: ExportCommand
     let client: GyreClient
@@ -37,7 +37,8 @@ struct RDBExport {
         let (count, encoder) = try await self.command.writeFile { file -> (Int, RDBEncoder) in
             let (count, encoder) = try await self.encode { try file?.write($0) }
             guard let file else { return (count, encoder) }
-            // The version is known only now, and the checksum covers it.
+            // Write the header last, because the RDB version is known only now. Then compute the checksum, which covers
+            // it.
             try file.write(encoder.header, at: 0)
             var (sum, offset) = (CRC64(), 0)
             while case let piece = try file.piece(at: offset), piece.readableBytes > 0 {

@@ -23,13 +23,13 @@ final class RDBFile: KeySource {
 
     private let descriptor: Int32
     private let name: String
-    /// Nil unless the file will be synced.
+    /// Paces the writing of data to disk; nil unless the file will be synced.
     private var pace: SyncPace?
     /// How many bytes were written.
     private(set) var length = 0
     /// Whether the file may contain long lists. False with `--follow`, because changed keys are then read with `DUMP`.
     var takesLongLists = true
-    /// The databases whose collections may be large.
+    /// The databases in which the cluster allows large collections (strict databases have higher size limits).
     var largeDatabases: Set<Int> = []
     /// Information about the file's origin, from the last complete `read`.
     private(set) var origin = RDBOrigin()
@@ -39,7 +39,7 @@ final class RDBFile: KeySource {
         (self.descriptor, self.name) = (descriptor, name)
     }
 
-    /// Writes the contents of `file`, which the caller commits.
+    /// Opens `file` for writing. The caller must commit `file` afterwards.
     convenience init(writingTo file: AtomicFile, name: String) throws(InputError) {
         try self.init(fcntl(file.descriptor, F_DUPFD_CLOEXEC, 0), name: name)
         self.pace = SyncPace()

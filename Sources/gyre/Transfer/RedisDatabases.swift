@@ -21,7 +21,8 @@ final class RedisDatabases: Sendable {
         var value: RedisValue?
         var expiry: UInt64?
         var version = KeyVersion(stamp: nil, context: VersionVector())
-        /// False for a hash whose fields have all expired, which has no `value` either.
+        /// Whether the key does not exist. It is false for a hash whose fields have all expired, although `value` is
+        /// nil.
         var isAbsent = true
         /// Whether this import made the latest write to the key.
         var isOwn = false
@@ -83,7 +84,7 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    /// The databases whose collections may be large.
+    /// Returns the databases in which the cluster allows large collections (strict databases have higher size limits).
     func largeDatabases() async -> Set<Int> {
         let names = Database.buckets.map { String(buffer: $0) }
         let allowed = await self.client.allowingLargeCollections(names, timeout: .seconds(2))

@@ -99,7 +99,7 @@ final class RedisImport {
         let largeDatabases = await self.cluster.largeDatabases()
         self.server?.largeDatabases = largeDatabases
         (source as? RDBFile)?.largeDatabases = largeDatabases
-        // This also fails if the server's data set or hash slots were replaced while it made the snapshot.
+        // This request also throws if the server's data set or hash slots were replaced while it made the snapshot.
         let statusAfterSnapshot = try await self.server?.status()
         if self.command.redis.follow { self.server?.timeout = { nil } }
         self.name(try await self.check(source))
@@ -122,7 +122,8 @@ final class RedisImport {
     }
 
     private func openFile() throws -> RDBFile {
-        // A replica may reuse its primary's snapshot as its AOF base file. Only the name then identifies the file.
+        // Reject an AOF base file by its name. Its contents can look like a snapshot, if a replica reused its
+        // primary's.
         guard !self.command.uncompressedName.hasSuffix(".base.rdb") else {
             throw InputError("cannot read \(self.command.source): \(RDBError.appendOnly)")
         }
@@ -242,7 +243,7 @@ final class RedisImport {
         return libraries
     }
 
-    /// Warns that the function libraries are not imported. Finding their functions requires running their code, which a
+    /// Warns that the Redis function libraries are not imported. Loading a library requires running its code, which a
     /// node does only for Redis clients.
     private func name(_ libraries: [ByteBuffer]) {
         for code in libraries {

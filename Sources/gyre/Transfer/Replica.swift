@@ -18,7 +18,7 @@ final class Replica: Sendable {
         var failure: (any Error)?
     }
 
-    /// The number of leading bytes of a snapshot that contain its properties.
+    /// The number of bytes at the start of a snapshot that are expected to contain its header fields.
     private static let headBytes = 4 << 10
     /// How long `take` waits for changes that are in flight.
     private static let deliveryTime = Duration.milliseconds(100)
@@ -118,7 +118,7 @@ final class Replica: Sendable {
 
     private func receive(on connection: SourceConnection) async throws {
         let channel = connection.channel
-        // Only what the cluster has stored is acknowledged, since `WAIT` counts this replica like any other.
+        // Acknowledge only changes that the cluster has stored, because Redis's `WAIT` counts this replica too.
         let timer = channel.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(100)) { _ in
             let words = SourceConnection.words("REPLCONF ACK \(self.state.withLock { $0.copied })")
             channel.writeAndFlush(SourceConnection.encoded([words]), promise: nil)

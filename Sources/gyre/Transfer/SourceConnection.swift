@@ -42,7 +42,7 @@ final class SourceConnection {
         let reply = try await self.exchange([greeting])[0]
         try SourceUnavailable.check(reply, from: source)
         if case .error(let text) = reply, !text.hasPrefix("NOPERM") {
-            // An "unknown command" error repeats the arguments, which here include the password.
+            // Cut off the arguments that an "unknown command" error repeats, because they include the password.
             let shown = text.split(separator: ", with args", maxSplits: 1).first ?? ""
             throw InputError("authentication with \(source) failed: \(shown)")
         }

@@ -15,7 +15,7 @@ final class SourceServer: KeySource {
     var timeout: () -> Duration?
     /// Called before each retry, with the reason.
     var onWait: (SourceUnavailable) -> Void
-    /// The databases whose collections may be large.
+    /// The databases in which the cluster allows large collections (strict databases have higher size limits).
     var largeDatabases: Set<Int> = []
     /// Nil after the connection has failed.
     private var connection: SourceConnection?
@@ -68,7 +68,8 @@ final class SourceServer: KeySource {
                 if outageStart != nil { _ = try await self.exchange([]) }
                 return try await body()
             } catch let error as SourceUnavailable {
-                // Loading does not count toward the timeout, because it depends on the data size and always ends.
+                // Time that the server spends loading its data does not count toward the timeout, because loading
+                // always ends.
                 let start = error.cause == .loading ? .now : outageStart ?? .now
                 outageStart = start
                 if let timeout = self.timeout(), .now - start >= timeout {
@@ -143,7 +144,7 @@ final class SourceServer: KeySource {
     /// Sends the commands to `database`. Returns nil if the server has no such database.
     private func ask(_ commands: [[ByteBuffer]], in database: Int) async throws -> [Reply]? {
         let replies = try await self.ask([SourceConnection.words("SELECT \(database)")] + commands)
-        // A server with one database may refuse every `SELECT`.
+        // Ignore a failed `SELECT 0`, because a server with only one database may refuse every `SELECT`.
         guard case .error(let text) = replies[0], database > 0 || !["ERR", "NOPERM"].contains(replies[0].code) else {
             return Array(replies.dropFirst())
         }

@@ -8,8 +8,9 @@ struct SourceUnavailable: InputOutputError {
         case temporary
     }
 
-    /// The temporary error codes. They include redirections, because a node redirects keys of its own slots only
-    /// during a failover or a migration, which its status then shows.
+    /// The error codes after which a retry may succeed. They include redirections, because a Redis Cluster node
+    /// redirects keys of its own slots only during a failover or a slot migration. Its status then shows which of these
+    /// it is.
     private static let temporaryCodes: Set<Substring> = [
         "BUSY", "MASTERDOWN", "NOMASTERLINK", "CLUSTERDOWN", "TRYAGAIN", "MOVED", "ASK",
     ]
@@ -26,7 +27,7 @@ struct SourceUnavailable: InputOutputError {
     static func check(_ reply: Reply, from address: SourceAddress) throws(SourceUnavailable) {
         guard case .error(let text) = reply, let code = reply.code else { return }
         if code == "LOADING" { throw SourceUnavailable(.loading, "\(address) \(SourceStatus.Obstacle.loading)") }
-        // Redis has no separate code for its connection limit.
+        // Redis has no separate error code for its connection limit, so match the message text.
         guard Self.temporaryCodes.contains(code) || text.hasPrefix("ERR max number of clients") else { return }
         throw SourceUnavailable(.temporary, "\(address) replied: \(text.prefix(200))")
     }
