@@ -93,8 +93,8 @@ extension Node {
         let id = words.reduce(0) { StableHash.xxh3($1, seed: $0) } | 1
         guard id != self.strictness.switchover.round?.id else { return }
         self.endSwitchRound()
-        // These operations include the disk request that stores `records`. After a restart, the node therefore still
-        // knows that it must report if a bucket stops being strict.
+        // The round waits for these operations, which include the disk write of `records`. Even after a restart, the
+        // node then knows that the buckets are switching, and reports it if one of them stops being strict.
         let operations = self.tagsHoldingRecords + self.forwards.tags
         self.strictness.switchover.round = Switchover.Round(id: id, records: records, earlierOperations: operations)
     }

@@ -10,7 +10,7 @@ struct Switchover {
 
     /// The work for one set of switching buckets, one ring and one set of members.
     struct Round {
-        /// Equal on all nodes that agree on the buckets, the ring and the members. Never 0.
+        /// A hash of the buckets, the ring and the members, so it is equal on nodes that agree on them. Never 0.
         let id: UInt64
         /// The `switching` records, sorted by name.
         let records: [StrictnessRecord]
@@ -26,7 +26,7 @@ struct Switchover {
 
     /// The current round; nil while no bucket is switching, and while the ring changes.
     var round: Round?
-    /// The number of repairs that this node has planned. Exchanges of an abandoned repair must not count for a later one.
+    /// The number of repairs planned so far. It numbers each repair, so that exchanges of an abandoned one are ignored.
     var repairCount: UInt64 = 0
     /// The last progress of each member, including this node. Nothing depends on the dictionary's order.
     private var progress: [NodeID: SwitchProgress] = [:]
@@ -60,7 +60,7 @@ struct Switchover {
     /// Forgets the progress of nodes that are no longer members.
     mutating func retain(_ members: [NodeID]) { self.progress = self.progress.filter { members.contains($0.key) } }
 
-    /// The `records` that all `members` have named as candidates.
+    /// The `records` that every one of `members` has reported as ready to become strict.
     func agreed(_ records: [StrictnessRecord], by members: [NodeID]) -> [StrictnessRecord] {
         var agreed = records
         for member in members where !agreed.isEmpty {

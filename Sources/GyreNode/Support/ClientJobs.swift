@@ -4,7 +4,7 @@ import GyreMessages
 package import NIOCore
 
 /// The progress of clears and backups on this node. Each is a series of independent client requests, between which the
-/// node needs no state. This record is only shown to operators, and no decision depends on it.
+/// node needs no state. The progress is only shown to operators, and no decision depends on it.
 package struct ClientJobs: Sendable {
     /// The pages of one clear that this node has processed.
     package struct Clear: Sendable {
@@ -16,7 +16,7 @@ package struct ClientJobs: Sendable {
         package let began: Instant
         package fileprivate(set) var last: Instant
         package fileprivate(set) var deleted: UInt64 = 0
-        /// The number of ring positions covered so far.
+        /// How much of the token range the clear has covered so far, in `ListPosition`s.
         package fileprivate(set) var positions: UInt64 = 0
 
         func has(_ request: ClearRequest) -> Bool {

@@ -44,7 +44,7 @@ extension Node {
         let result = self.clocks.cluster.hear(
             of: node, wall: wall, hybrid: hybrid, others: others, delay: delay, at: self.now)
         if result.needsProbe { self.probeClock(of: node) }
-        // If the peer's machine was suspended, all its readings of other clocks are behind until they are renewed.
+        // A forward jump may mean that the peer's machine was suspended. Its reading of this clock is then outdated.
         if result.jump >= ClusterClock.differenceMax, self.rotatesClocks { self.sendClocks(to: [node]) }
     }
 
@@ -54,7 +54,7 @@ extension Node {
         self.send(node, .clockProbe(tag: UInt64(clamping: self.now.instant.nanoseconds), .question))
     }
 
-    /// Answers a probe, or applies an answer. The tag is the instant at which the question was sent.
+    /// Answers a peer's probe, or handles the answer to a probe of this node. The tag is the probe's send time.
     mutating func onClockProbe(from node: NodeID, _ tag: UInt64, _ probe: ClockProbe) {
         switch probe {
         case .question:

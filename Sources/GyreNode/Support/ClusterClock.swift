@@ -46,7 +46,7 @@ package struct ClusterClock: Sendable {
         var isConnected = true
         /// Whether the clock is currently reported to the operator as wrong.
         var isOff = false
-        /// Whether a report with an unmeasurable delay has just set the reading back by a second or more.
+        /// Whether the last report set the reading back by a second or more, but may only have been delayed.
         var isInDoubt = false
     }
 
@@ -79,8 +79,8 @@ package struct ClusterClock: Sendable {
     private var voters: [NodeID] = []
     /// One reading for each known clock. This node's own reading comes first.
     private var readings: [Reading]
-    /// The origins (see `Reading.origin`) of two versions of the cluster time. `shared` decides expiry, and `dating` is
-    /// used for timestamps. They can differ, for example with an even number of clocks.
+    /// The cluster time, as two origins (see `Reading.origin`). `shared` decides expiry, and `dating` is used for
+    /// timestamps. They can differ, for example with an even number of clocks.
     private var shared: Int64
     private var dating: Int64
     private var hybrid = HybridClock()
@@ -189,7 +189,7 @@ package struct ClusterClock: Sendable {
         self.readings[index].origin = origin
         self.readings[index].isInDoubt = delay == .unmeasurable && -jump >= Self.differenceMax
         self.readings[index].isConnected = true
-        // A reading that awaits its probe must not be relayed as a recent one.
+        // If the report may be late and needs a probe, keep the old `reportedAt`, so peers do not take it as recent.
         if !needsProbe || delay != .unknown { self.readings[index].reportedAt = Self.uptime(at: now) }
         for other in others where self.voters.contains(other.node) {
             if self.adopt(other, delay: delay, at: now) { needsProbe = true }
@@ -199,8 +199,9 @@ package struct ClusterClock: Sendable {
         return (jump, needsProbe)
     }
 
-    /// Returns the new origin of a reading after a report. Any report can raise the origin. A report of unknown delay
-    /// may just be late, so it normally lowers the origin by at most one millisecond, which allows for drift.
+    /// Returns the new origin of a reading after a report. A report that shows a later time is always believed. One
+    /// that shows an earlier time may only have been delayed. If its delay is unknown, it normally lowers the origin by
+    /// at most one millisecond, which is enough to follow clock drift.
     private static func adjusted(_ known: Int64, toward reported: Int64, delay: Delay) -> Int64 {
         switch delay {
         case .atMost(let span): max(reported, min(known, reported + span.wholeMilliseconds))

@@ -15,7 +15,8 @@ enum DiskWork {
     /// Reserving ballot numbers up to `ceiling`.
     case ballotLease(ceiling: UInt64)
     /// Reading for another coordinator. `promised` is the ballot that this node has promised to the key's writers. It
-    /// is captured before the read, because the read may miss a write that ends the promise.
+    /// is captured before the read: if it were captured afterward, a write in between could clear it, and the reply
+    /// would show neither the promise nor the write.
     case fetch(from: NodeID, tag: UInt64, name: ObjectName, promised: WriteBallot)
     /// Merging a newer record that a read found on another replica.
     case readRepair(ObjectName)

@@ -19,9 +19,10 @@ extension Node {
                 haveRecordsChanged = true
                 self.event(.member(node, new))
                 if new == .dead { self.peers.quiet.forget(node) }
-                // The writes that the dead node has not sent to other regions must come from the other owners.
+                // The dead node may have writes that it has not sent to other regions, so the other owners must
+                // compare.
                 if new == .dead, old != nil { self.noteLoss() }
-                // Skip a node that was never suspected: it announced its shutdown, and still answers requests.
+                // Give up only on a suspected node. Any other has announced its shutdown, and still answers requests.
                 if old == .suspect, new == .dead { dead.append(node) }
             case .ringChanged: ringChanged = true
             case .becameNormal: self.event(.normal)

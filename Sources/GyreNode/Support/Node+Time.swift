@@ -20,8 +20,8 @@ extension Node {
         self.removalTime(inCluster: self.clocks.cluster.corrected(now))
     }
 
-    /// The earliest time of this cluster and all linked regions. It is zero, which removes nothing, while any of them
-    /// is unknown.
+    /// The earliest of the current times of this cluster and of all linked regions. While any of them is unknown, the
+    /// result is zero, so nothing is removed.
     func removalTime(inCluster now: Now) -> WallTime {
         guard self.clocks.cluster.agreement == .confirmed else { return WallTime(milliseconds: 0) }
         var earliest = now.wall
@@ -42,8 +42,8 @@ extension Node {
         instant < self.clocks.learnsUntil && self.clocks.cluster.agreement == .unconfirmed
     }
 
-    /// Delays a request until the cluster time is known, and returns whether it did. Only requests with a small quorum
-    /// get here, because a peer does not count toward a quorum before it has reported its clock.
+    /// Delays a request until the cluster time is confirmed, and returns whether it did. This matters only for small
+    /// quorums. A request that has reached a majority already has their clocks, because peers report them first.
     mutating func waitsForTime(_ request: ClientRequest, _ target: ReplyTarget, deadline: Instant) -> Bool {
         guard self.isLearningTime(at: self.now.instant), self.early.count < EarlyRequest.countMax else { return false }
         if case .write(let write) = request, !self.setsExpiry(write) { return false }

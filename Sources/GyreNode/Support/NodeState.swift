@@ -79,8 +79,8 @@ struct DiskSpace {
 }
 
 extension DiskRoom {
-    /// Whether a transaction's records fit. They briefly need three times their size: the prepared entry in the log,
-    /// the same entry in a table, and the records themselves.
+    /// Whether a transaction's records fit. They briefly need three times their size, because the prepared copy can be
+    /// in both the write-ahead log and a table file when the committed copy is written.
     func fits(transaction records: [NamedRecord]) -> Bool {
         let bytes = records.reduce(0) { $0 + $1.record.readableBytes }
         return 3 * bytes <= self.freeBytes || records.allSatisfy { Siblings.isEnded($0.record) }

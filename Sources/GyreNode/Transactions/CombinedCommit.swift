@@ -22,9 +22,9 @@ extension Node {
         guard self.hasAdopted(.fastCommits), coordination.holders.count == 3, coordination.passed.isEmpty else {
             return false
         }
-        // All records must use this node's dots. If it cannot prepare, the transaction ends before others are asked.
+        // All records must use this node's dots, so that no other holder is indispensable for the commit.
         guard coordination.authors == [self.me] else { return false }
-        // Recovery begins soon after the proposal, and would abort a transaction whose records are still on their way.
+        // Exclude large transactions. A recovery could begin, and abort them, before their records have arrived.
         guard coordination.bytes <= Self.timedBytesMax else { return false }
         guard coordination.keys.allSatisfy({ $0.replicas.owners.count == 3 && $0.replicas.lists == nil }) else {
             return false
@@ -68,13 +68,14 @@ extension Node {
         return true
     }
 
-    /// Aborts the transaction if all other holders have declined, because no node can then accept its commit.
+    /// Notes that `node` has declined. If all other holders have, no node can accept the commit, so this aborts the
+    /// transaction and returns true.
     mutating func abortIfAllDeclined(_ coordination: Coordination, latest node: NodeID) -> Bool {
         coordination.combined?.candidates.removeAll { $0 == node }
         guard coordination.phase == .deciding, let combined = coordination.combined, combined.candidates.isEmpty,
             !combined.hasQuorum
         else { return false }
-        // After the deadline, the others may have removed this node, and have finished and forgotten the transaction.
+        // After the deadline, an abort is not certain: the others may have removed this node and finished without it.
         guard self.now.instant < coordination.deadline else { return false }
         coordination.phase = .voting
         self.abort(coordination, .conflict)

@@ -10,7 +10,7 @@ extension Node {
         do { for write in writes { try self.makeRecord(of: write, in: coordination) } } catch {
             return self.abort(coordination, error)
         }
-        // Abort if a key that is not written has an open promise. The next attempt closes it when it reads the key.
+        // Abort if a key that is only read has an unfinished ballot promise. The next attempt's read resolves it.
         guard !coordination.leavesPromiseOpen else { return self.abort(coordination, .conflict) }
         guard coordination.isCarried(by: { coordination.holder($0) != nil }) else {
             return self.failForOwners(coordination)
@@ -107,7 +107,7 @@ extension Node {
                 update = self.update(for: put, dot, proposal: proposal)
             }
         }
-        // This fails if the author's lock has ended and the read saw a later dot of that author.
+        // This fails if the record already covers the dot, because the author lost its lock and wrote the key again.
         guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .conflict }
         coordination.keys[place].record = record
         coordination.bytes += record.readableBytes
@@ -174,8 +174,9 @@ extension Node {
         }
     }
 
-    /// Whether an `abort` outcome proves that the transaction did not commit. A commit is forgotten only after every
-    /// holder has learned of it, so this is certain if this node is a holder.
+    /// Whether an `abort` outcome proves that the transaction did not commit. A recovery also reports `abort` for a
+    /// commit that the deciders have forgotten. They forget it only after every holder has learned of it, so the abort
+    /// is certain if this node is a holder.
     private func isAbortCertain(of coordination: Coordination) -> Bool {
         // After the deadline, the others may have removed this node, and have finished without it.
         self.now.instant < coordination.deadline && coordination.parties?.holders.contains(self.me) == true

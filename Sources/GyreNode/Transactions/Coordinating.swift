@@ -35,7 +35,7 @@ extension Node {
             }
             var least = self.overlap(in: name.bucket)
             if self.quorums.each(\.majority).isBelow(least) {
-                // A small W needs more than a majority of grants, but do not wait for owners that are dead.
+                // With a small W, more than a majority must grant the lock. If too many are dead, the living suffice.
                 let alive = replicas.reachablePlaces { self.membership.isAlive($0) }
                 if !replicas.suffices(alive, overlap: least) {
                     least = Needed(replicas.count(alive))
@@ -55,8 +55,8 @@ extension Node {
 
     /// Requests all missing locks.
     ///
-    /// If the first missing lock is taken, the transaction releases all later locks and queues for that one. It thus
-    /// only waits for a lock that is ordered after all locks that it has, which prevents deadlocks.
+    /// If another request holds the first missing lock, the transaction releases all later locks and queues for that
+    /// one. It thus only waits for a lock that is ordered after all locks that it has, which prevents deadlocks.
     private mutating func continueLocking(_ coordination: Coordination) {
         guard coordination.holders.allSatisfy({ $0.question == nil }) else { return }
         let missing = coordination.holders.filter { $0.count < $0.places.count }
@@ -180,8 +180,8 @@ extension Node {
         }
     }
 
-    /// Whether to stop waiting for a holder. A holder that is indispensable, or at which the transaction is queued, is
-    /// waited for as long as it sends any messages.
+    /// Whether to stop waiting for a holder. If the transaction cannot do without the holder, or is in its lock queue,
+    /// it waits for as long as the holder sends any messages.
     private mutating func isTooSlow(_ holder: Coordination.Holder, _ coordination: Coordination) -> Bool {
         let now = self.now.instant
         let silence = holder.node == self.me ? .zero : self.peers.quiet.look(at: holder.node, now)

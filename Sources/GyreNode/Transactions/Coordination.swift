@@ -10,7 +10,7 @@ final class Coordination {
         /// The executor reads and runs its commands.
         case locked
         case voting
-        /// The commit is proposed, and may take effect whatever happens here.
+        /// The commit is proposed, and may take effect even if this node fails.
         case deciding
         /// Owners that have not prepared get the records as hints.
         case committed
@@ -33,7 +33,8 @@ final class Coordination {
         var deferredRead: DeferredRead?
         /// The ballot of the write, if the key is strict.
         var proposal: WriteProposal?
-        /// Whether the read found an open promise, and relies on the write to close it.
+        /// Whether the read found a promised ballot without its write (an open promise), which this write must
+        /// supersede.
         var hasOpenPromise = false
         /// The record to write; nil if the key is not written.
         var record: ByteBuffer?
@@ -104,10 +105,10 @@ final class Coordination {
 
     var hasDeferredReads: Bool { self.keys.contains { $0.deferredRead != nil } }
 
-    /// Whether a key that is not written has an open promise.
+    /// Whether a key has `hasOpenPromise` but is not written, so that the commit would not resolve the promise.
     var leavesPromiseOpen: Bool { self.keys.contains { $0.hasOpenPromise && $0.record == nil } }
 
-    /// The first key, from index `place` on, for which too few owners satisfy `counts`.
+    /// The first key, from index `place` on, whose owners that satisfy the predicate `counts` are not a quorum.
     func lacking(from place: Int = 0, _ counts: (NodeID) -> Bool) -> Key? {
         self.keys[place...].first { !$0.replicas.suffices($0.replicas.reachablePlaces(counts), overlap: $0.least) }
     }

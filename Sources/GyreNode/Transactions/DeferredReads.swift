@@ -25,7 +25,7 @@ extension Node {
     mutating func mayDeferValidation(ofKeyAt place: Int, in coordination: Coordination, reads: Int) -> Bool {
         let key = coordination.keys[place]
         guard coordination.defersValidation, self.hasAdopted(.fastCommits) else { return false }
-        // During a ring change a new owner may lack the record. Also, the votes cannot satisfy an R above a majority.
+        // Not during a ring change, when a new owner may lack the record, nor if R exceeds the majority that votes.
         guard key.replicas.lists == nil, reads <= key.quorums.read.majority else { return false }
         guard key.read == nil else { return key.deferredRead != nil }
         // A key that is known to differ must be read from all holders, because only that repairs them.

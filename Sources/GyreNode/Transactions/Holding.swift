@@ -66,7 +66,7 @@ extension Node {
             }
         }
         part.wanted = []
-        // The transaction's dot covers all earlier dots of this node, so its reads must see those writes.
+        // Wait for pending writes: the transaction's dot will cover their dots, so its reads must see them.
         self.awaitWrites(for: part, includingMerges: false)
     }
 
@@ -190,7 +190,7 @@ extension Node {
         let completesQuorum = part.voteRequest?.preparation?.completesQuorum ?? false
         let mayAccept = completesQuorum && part.promised == .zero && part.outcome == nil
         if mayAccept || parties.all == [part.id.coordinator] {
-            // The transaction needs no further vote, so store the prepared records and the acceptance in one write.
+            // This vote completes the quorum, so accept the commit in the same disk write as the prepared records.
             part.accepted = .first
             self.logDecision(of: part)
         }

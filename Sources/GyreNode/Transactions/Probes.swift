@@ -20,7 +20,7 @@ struct RecentWrites {
         self.slots[slot] = (self.slots[slot].open + open, now)
     }
 
-    /// The time in microseconds since any of these slots last had a prepared record.
+    /// The time in microseconds since a key in any of these slots was last prepared; 0 if one still is.
     func age(of slots: [UInt16], at now: Instant) -> UInt64 {
         var latest = self.since
         for slot in slots where !self.slots.isEmpty {
@@ -41,9 +41,9 @@ struct Probe {
     var answered: [NodeID] = []
 }
 
-/// Probes, which check reads that took no locks. If the reads saw only part of a transaction, that transaction was
-/// prepared at a majority of each key's owners at some moment during the reads. A probe therefore asks a majority
-/// afterward.
+/// Probes, which check that reads without locks did not see only part of a transaction. Such a transaction would have
+/// been prepared on a majority of each key's owners during the reads. A probe therefore asks a majority afterward when
+/// these keys were last prepared.
 extension Node {
     mutating func beginProbe(_ names: [ObjectName], since: Instant, _ target: ReplyTarget) {
         var (open, owners, partitions) = ([ReplicaSet](), [NodeID](), Set<Int>())
@@ -65,7 +65,7 @@ extension Node {
 
     mutating func onProbed(_ number: UInt64, from node: NodeID, _ microseconds: UInt64) {
         guard var probe = self.transactions.probes.removeValue(forKey: number) else { return }
-        // Twice the duration plus a millisecond allows for clock drift and for a node's stale reading of its clock.
+        // The last prepare must predate the reads. The factor and the extra millisecond allow for clock errors.
         let took = UInt64(clamping: self.now.instant.since(probe.since).nanoseconds / 1_000)
         guard microseconds > 2 * took + 1_000 else { return self.answer(probe.target, .failed(.conflict)) }
         probe.answered.append(node)

@@ -24,8 +24,8 @@ extension Node {
 
     /// Whether a transaction that waits for a holder should go on without it. This counts as leaving it out.
     mutating func stopsWaiting(for node: NodeID, in coordination: Coordination) -> Bool {
-        // During the vote, wait for any holder except one whose dot the records use. The next attempt uses another
-        // holder's dot.
+        // During the vote, give up only on a holder whose dot the records use. That fails this attempt, and the next
+        // one uses another holder's dot.
         guard
             coordination.phase == .locking || coordination.phase == .locked
                 || coordination.phase == .voting && coordination.authors.contains(node),
@@ -35,7 +35,7 @@ extension Node {
         return true
     }
 
-    /// Whether a transaction that lacks owners had left some out. If so, its next attempt includes them.
+    /// Returns whether the failed transaction had left out slow owners. If so, none are left out for `inclusionTime`.
     mutating func includeSlowOwners(after coordination: Coordination) -> Bool {
         guard coordination.hasLeftOutOwners else { return false }
         self.transactions.includesSlowOwnersUntil = self.now.instant.advanced(by: Self.inclusionTime)

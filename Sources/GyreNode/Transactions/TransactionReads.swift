@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// Reading a key of a transaction from its holders, as a `LockOperation` without grants of its own.
+/// Reading a key of a transaction from its holders. The read is a `LockOperation` that uses the transaction's locks.
 extension Node {
     /// A record larger than this is kept without its values until the commit.
     private static let keptBytesMax = 1_024
@@ -58,8 +58,8 @@ extension Node {
         return coordination.isCarried { $0 != node && coordination.holder($0) != nil }
     }
 
-    /// Drops the holders that were not read, because they cannot vouch for the key. Returns false if that ends the
-    /// transaction.
+    /// Drops the holders that did not answer the read, because their votes would not confirm what was read. Returns
+    /// false if the transaction cannot continue without them.
     mutating func keepReaders(_ index: Int, in coordination: Coordination) -> Bool {
         let replicas = self.locks[index].replicas
         for node in replicas.readers where !replicas.hasRead(node) {
@@ -89,8 +89,8 @@ extension Node {
                 reader: self.locks[index].replicas.readers[0], digest: DeferredRead.digest(of: record, name: name),
                 ballot: ballot)
         }
-        // A hash is read a second time for its field expiries. Keep the first record, because a delete needs the
-        // numbers in the part of the journal that the second read omits.
+        // A hash is read a second time for its field expiries, and that read returns only a tail. Keep the whole
+        // journal from the first read, because a delete needs the values of the numeric fields.
         if Siblings.isTail(record), let earlier = coordination.keys[place].read?.record,
             Siblings(journal: earlier)?.versions.first.map({ $0.mayHaveNumbers && $0.bytesMissing == 0 }) ?? false,
             RecordDigest(of: earlier, name: name) == RecordDigest(of: record, name: name)

@@ -4,7 +4,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// The records of transactions on a disk cannot be read.
+/// The stored state of the open transactions cannot be read.
 package struct TransactionRecordError: Error, CustomStringConvertible {
     /// The error message for the operator.
     package var description: String {
@@ -79,7 +79,7 @@ struct TransactionState {
     }
 }
 
-/// The next batch of transaction records to write, and the actions that follow once it is durable.
+/// The next batch of transaction state to write to disk, and the messages to send once it is durable.
 struct TransactionLog {
     /// The delay of a write for which no client waits. It is well below `Attempt.delay`, so that no recovery begins.
     static let cleanupDelay = TimeSpan.milliseconds(200)

@@ -31,9 +31,9 @@ extension Node {
         return hasMajorities
     }
 
-    /// Whether transactions may begin. Only the local disk's format matters, because this node refuses older peers and
-    /// a holder adopts the format before it prepares. A new node that fails early therefore does not disable
-    /// transactions.
+    /// Whether transactions may begin. It is enough that this node has adopted their format: it then refuses older
+    /// peers, and each holder adopts the format before it prepares. A new member that fails before it has adopted the
+    /// format therefore does not disable transactions.
     private var allowsTransactions: Bool { self.transactions.hasMetOwners && self.hasAdopted(.transactions) }
 
     /// Updates `hasMetOwners`. Transactions wait until this node has known the member records of all owners.
@@ -124,8 +124,8 @@ extension Node {
             self.onRecover(part ?? self.participate(in: id, .unlocked), from: node, parties, ballot)
         case .promised(let ballot, let accepted): if let part { self.onPromised(part, from: node, ballot, accepted) }
         case .accept(let parties, let proposal):
-            // Accept ballot 0 only if the transaction is prepared here or its outcome is known. Otherwise this node may
-            // have forgotten an abort.
+            // Accept the coordinator's proposal (ballot 0) only if the transaction is prepared here or its outcome is
+            // known. Otherwise the proposal could commit a transaction that this node has aborted and forgotten.
             guard proposal.ballot > .zero || part?.phase == .prepared || part?.outcome != nil else { return }
             self.onAccept(part ?? self.participate(in: id, .unlocked), from: node, parties, proposal)
         case .accepted(let ballot):

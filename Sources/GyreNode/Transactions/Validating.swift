@@ -62,8 +62,8 @@ extension Node {
             let name = part.names[Int(read.position)]
             let tag = self.diskTag(.transaction(.compare(part, name, digest: read.digest)))
             self.wait(for: tag.rawValue, part)
-            // If the key has an earlier promise, read its record too: only the stored ballot shows whether the promise
-            // is open.
+            // If another request was promised a ballot for the key, read the record too. Its stored ballot shows
+            // whether that request's write has arrived.
             let depth: ReadDepth = part.earlierPromises[name] == nil ? .digest : .tail(after: .start)
             self.effects.append(.store(.read(tag, name, depth)))
         }

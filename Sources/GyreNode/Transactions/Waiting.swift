@@ -41,8 +41,8 @@ extension Node {
             self.transactions.writesWaiting += 1
             return true
         }
-        // Forward the write if a later local dot would cover the prepared one, or if a prepared tail needs the current
-        // record.
+        // The write bypasses the transaction. Another owner must coordinate it if this node's next dot would cover the
+        // dot of the prepared record, or if that record is a tail, which needs the local record to stay unchanged.
         guard let record = self.transactions.prepared[write.name]?.record,
             let siblings = try? Siblings(encoded: record),
             siblings.hasTail || siblings.versions.first?.dot.node == self.dots.author

@@ -10,7 +10,7 @@ package struct Usage: Hashable, Sendable {
     package var (keys, expiring) = (0, 0)
     /// The size of the names and records. Expired records count until they are collected.
     package var bytes = 0
-    /// The sum of the tokens of the counted keys.
+    /// The sum of the tokens of the counted keys, which serves as a checksum of the set of keys.
     package var mark: UInt64 = 0
 
     package init() {}
@@ -57,8 +57,8 @@ struct PartitionUsage: Sendable {
         var usage = Usage()
     }
 
-    /// A record that has siblings, at least one of which expires (`Footprint.hasMixedEnds`). Its bytes are in its row,
-    /// but whether it counts as a key is decided at query time.
+    /// A record that has siblings, at least one of which expires (`Footprint.hasMixedEnds`). Its size is included in
+    /// its bucket's `Row`, but whether it counts as a key is decided at query time.
     struct Mixed: Sendable {
         let bucket: ByteBuffer
         let token: Token

@@ -38,8 +38,8 @@ extension Node {
         return found
     }
 
-    /// The largest keys in the owned partitions, in descending order. A partition whose ranking may lack a key is
-    /// rescanned for the next call.
+    /// The largest keys in the owned partitions, in descending order. If a partition's list of largest keys may be
+    /// incomplete, `isComplete` is false, and a rescan of that partition may be scheduled.
     package mutating func largestKeys(_ count: Int) -> (keys: [LargeKey], isComplete: Bool) {
         let owned = (0..<self.options.partitionCount).filter { self.owns($0) }
         var keys = self.largeKeys(in: owned, bytesLeast: 0)

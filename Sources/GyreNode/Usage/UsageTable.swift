@@ -2,12 +2,12 @@ import GyreBase
 import GyreMerkle
 import GyreStorage
 
-/// The keys and bytes of each bucket in each partition (docs/internals/storage.md#counting-keys). The table receives
-/// changes and scans in the same order as the Merkle trees.
+/// The number of keys and bytes of each bucket in each partition (docs/internals/storage.md#counting-keys). The table
+/// receives changes and scans in the same order as the Merkle trees.
 ///
-/// An expiring key is counted until a scan of the expiry index (the index of endings) has passed it. Invariant: a
-/// record with one version counts as a key if and only if it is at or after `place` in that index, or is not in the
-/// index. No such record expires before `soonest`.
+/// An expiring key is counted until a scan of the expiry index has passed it, and `place` is the position of that scan.
+/// Invariant: a record with one version counts as a key if and only if it is at or after `place`, or is not in the
+/// index. No counted record with one version expires before `soonest`.
 struct UsageTable: Sendable {
     /// The partial counts of a partition whose scan has reached `nextLeaf`.
     struct Recount: Sendable {
