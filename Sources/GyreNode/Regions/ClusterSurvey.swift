@@ -149,7 +149,8 @@ extension Node {
         self.effects.append(.link(.findLargeCollection(connection.number)))
     }
 
-    /// Answers `LinkEffect.findLargeCollection` with one of the cluster's large collections, or with nil if it has none.
+    /// Answers `LinkEffect.findLargeCollection` with one of the cluster's large collections, or with nil if it has
+    /// none.
     package mutating func noteLargeCollection(_ name: ObjectName?, forLink connection: UInt64) {
         self.regions.connections[connection]?.survey?.noteLargeCollection(name)
     }

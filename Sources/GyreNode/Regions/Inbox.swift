@@ -166,7 +166,8 @@ package struct Inbox {
 
     // MARK: - Invariants
 
-    /// Recounts the totals. `mergesInFlight` is the number of disk requests and puts that the node has for received records.
+    /// Recounts the totals. `mergesInFlight` is the number of disk requests and puts that the node has for received
+    /// records.
     package func checkInvariants(mergesInFlight: Int) throws(InvariantViolation) {
         var bytes = 0
         var unfinishedRecords = 0

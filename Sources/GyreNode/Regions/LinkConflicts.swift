@@ -26,7 +26,8 @@ struct LinkConflicts {
             ?? self.userRefusal
     }
 
-    /// Whether both clusters were restored from backups of one cluster. Their common keys then have the same history, and cannot be merged.
+    /// Whether both clusters were restored from backups of one cluster. Their common keys then have the same history,
+    /// and cannot be merged.
     var haveCommonSource: Bool {
         !Set(self.local.inventory.restoredFrom).isDisjoint(with: self.remote.inventory.restoredFrom)
     }

@@ -39,7 +39,8 @@ extension Node {
     var linkObstacle: String? {
         let name = self.membership.me.name
         if let cause = self.regions.removal {
-            // A `gyre region add` in the other region shows this text if its connection is refused before its hello is read.
+            // A `gyre region add` in the other region shows this text if its connection is refused before its hello is
+            // read.
             return cause == .removed
                 ? LinkHello.objection(toRemoved: self.regions.name) : cause.text(for: self.regions.name)
         }

@@ -189,7 +189,8 @@ package struct Outbox {
 
     // MARK: - The states of a shipment
 
-    /// Removes and returns the next ready shipment, if the limits allow another read. The caller must move it to another state.
+    /// Removes and returns the next ready shipment, if the limits allow another read. The caller must move it to
+    /// another state.
     package mutating func takeReady() -> Shipment? {
         while self.mayRead, let shipment = self.ready.popFirst() {
             self.readyNames.remove(shipment.name)

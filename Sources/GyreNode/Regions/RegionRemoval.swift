@@ -24,7 +24,8 @@ final class RegionRemoval {
         self.deadline = deadline
     }
 
-    /// Ends a sample that all nodes have answered. Returns true if no node had anything to send since the previous sample.
+    /// Ends a sample that all nodes have answered. Returns true if no node had anything to send since the previous
+    /// sample.
     func endSample(at now: Instant) -> Bool {
         let isIdle = self.answers.allSatisfy { node, backlog in
             backlog.sentBytes == self.previous[node]?.sentBytes && backlog.uncompared == 0
@@ -39,7 +40,8 @@ final class RegionRemoval {
     }
 }
 
-/// Removing another region. Writes that it has not sent are lost for the remaining regions, so a running region is asked first.
+/// Removing another region. Writes that it has not sent are lost for the remaining regions, so a running region is
+/// asked first.
 extension Node {
     /// Marks a region as removed, and answers when the disk has the mark.
     mutating func removeRegion(_ region: String, _ target: ReplyTarget) {
@@ -76,7 +78,8 @@ extension Node {
         for connection in remote.connections { self.say(.region(.askBacklog(tag: removal.tag)), over: connection) }
     }
 
-    /// Whether this node or another member has a connection to the region, or only the authentication modes prevent one.
+    /// Whether this node or another member has a connection to the region, or only the authentication modes prevent
+    /// one.
     private func isRunning(_ remote: RemoteRegion) -> Bool {
         let shares = self.peers.reachable.flatMap { self.regions.shares[$0] ?? [] }
         return !remote.connections.isEmpty || shares.contains { $0.region == remote.record.name && $0.fault.isEmpty }

@@ -7,9 +7,10 @@ import NIOCore
 
 /// How the strict guarantee of a bucket begins and ends (docs/internals/strict-keys.md#strict-buckets).
 ///
-/// A write without a ballot may have reached only a few owners, or only fallbacks. The guarantee therefore begins after three steps
-/// that all members take together: such writes end, hints are delivered, and the owners compare their partitions. No node leads.
-/// Each one reports its progress to all others, and any node that sees all of them finish stores the result.
+/// A write without a ballot may have reached only a few owners, or only fallbacks. The guarantee therefore begins after
+/// three steps that all members take together: such writes end, hints are delivered, and the owners compare their
+/// partitions. No node leads. Each one reports its progress to all others, and any node that sees all of them finish
+/// stores the result.
 extension Node {
     /// The nodes that can receive requests or hold data.
     var switchMembers: [NodeID] {

@@ -1,7 +1,8 @@
 import GyreBase
 import GyreMessages
 
-/// One node's part in bringing the strict guarantee into force. It is kept only in memory: a node that restarts repeats its part.
+/// One node's part in bringing the strict guarantee into force. It is kept only in memory: a node that restarts repeats
+/// its part.
 struct Switchover {
     /// How often the node checks the buckets when no message or record prompts it.
     static let reviewInterval = TimeSpan.milliseconds(100)

@@ -35,7 +35,7 @@ extension Node {
             }
             var least = self.overlap(in: name.bucket)
             if self.quorums.each(\.majority).isBelow(least) {
-                // With a small W, more than a majority must grant the lock. If too many are dead, the living suffice.
+                // A small W needs locks on more than a majority. If too few owners are alive, require only those.
                 let alive = replicas.reachablePlaces { self.membership.isAlive($0) }
                 if !replicas.suffices(alive, overlap: least) {
                     least = Needed(replicas.count(alive))

@@ -86,7 +86,8 @@ extension Node {
         }
     }
 
-    /// Whether the deciders are busy rather than failed. A recovery would then add to their queues, and abort the commit.
+    /// Whether the deciders are busy rather than failed. A recovery would then add to their queues, and abort the
+    /// commit.
     private mutating func awaitsQueuedAnswers(_ coordination: Coordination, from deciders: [NodeID]) -> Bool {
         let now = self.now.instant
         // Stop waiting early enough to leave time for a recovery, in case a message was lost.

@@ -91,7 +91,8 @@ extension Node {
         self.decline(part, hasOtherRecords: true)
     }
 
-    /// Ends the locks of a holder that has never prepared the transaction, and tells the coordinator that it never will.
+    /// Ends the locks of a holder that has never prepared the transaction, and tells the coordinator that it never
+    /// will.
     mutating func decline(_ part: Participation, hasOtherRecords: Bool) {
         precondition(part.phase == .locking || part.phase == .checking, "a prepared transaction is declined")
         self.unlock(part)

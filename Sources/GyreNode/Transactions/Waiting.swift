@@ -93,7 +93,8 @@ extension Node {
         return true
     }
 
-    /// Whether a client's reply depends on this read of a strict key. Such a read never bypasses a prepared transaction.
+    /// Whether a client's reply depends on this read of a strict key. Such a read never bypasses a prepared
+    /// transaction.
     private mutating func isStrictRead(_ request: StorageRequest) -> Bool {
         guard case .read(let tag, let name, _) = request else { return false }
         if let index = self.gets.index(of: tag.rawValue) { return self.gets[index].strictRequest != nil }
