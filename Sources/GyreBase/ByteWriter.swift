@@ -64,7 +64,7 @@ package struct ByteWriter: ~Copyable {
         self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
     }
 
-    /// Makes room for `count` bytes, so that writing them moves no memory.
+    /// Makes room for `count` more bytes, so that writing them does not reallocate the buffer.
     @inline(__always)
     @inlinable
     package mutating func reserveCapacity(minimumWritableBytes count: Int) {

@@ -33,7 +33,8 @@ package struct DiskRoom: Hashable, Sendable {
         self.sizeBytes = sizeBytes
     }
 
-    /// The size of the store's tables. A small disk gets small tables, because they determine how much room a compaction needs.
+    /// The size of LevelDB's table files. A small disk gets small tables, because their size determines how much room a
+    /// compaction needs.
     package var tableBytes: UInt64 { Self.clamp(self.sizeBytes / 512, to: Self.tableBytesRange) }
 
     /// The part of the reserve for compaction, which keeps its input until its output is complete. LevelDB limits the input to about

@@ -1,5 +1,6 @@
-/// A version of the records and messages that a program can read. It is both the protocol version on the wire and the
-/// `format_version` of a data directory. docs/internals/storage-format.md describes what each version added.
+/// A version of the stored data and network messages that a program can read. It is both the protocol version on the
+/// wire and the `format_version` of a data directory. docs/internals/storage-format.md describes what each version
+/// added.
 @usableFromInline
 package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number, 1 or more.
@@ -18,11 +19,11 @@ package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConver
 // MARK: - The formats
 
 extension FormatVersion {
-    /// A data directory that every program opens.
+    /// The initial format of a data directory, which every version of Gyre can open.
     package static let first = Self(rawValue: 1)
-    /// The oldest build that can be upgraded. Its nodes do not announce their format.
+    /// The format of the oldest build that can be upgraded. Such nodes do not announce their format.
     package static let unversioned = Self(rawValue: 2)
-    /// Traced requests.
+    /// Requests can carry a `TraceContext`.
     package static let traces = Self.unversioned
     /// Locks, exchanges of clock readings, and puts that carry a timestamp.
     package static let locks = Self(rawValue: 3)
@@ -52,7 +53,7 @@ extension FormatVersion {
     package static let rules = Self(rawValue: 12)
     /// Nodes answer inquiries, and relay requests on behalf of a client.
     package static let inquiries = Self(rawValue: 13)
-    /// The ring records N. An older program would look for keys on the wrong nodes.
+    /// The ring state includes the number of replicas (N). An older program would look for keys on the wrong nodes.
     package static let replicas = Self.inquiries
     /// Streams have a header and consumer groups. An older program would show them as entries.
     package static let streams = Self(rawValue: 14)
@@ -62,7 +63,7 @@ extension FormatVersion {
     package static let quickLocks = Self.segments
     /// Regions and the change log. An older program would drop tombstones that other regions need.
     package static let regions = Self(rawValue: 16)
-    /// Messages that guard against data loss from wrong clocks, full disks and refused hints.
+    /// Adds peer messages that guard against data loss from wrong clocks, full disks and refused hints.
     package static let safeguards = Self(rawValue: 17)
     /// Clients send changes to counters and collections as operations, which the server applies.
     package static let keyOperations = Self(rawValue: 18)
@@ -79,14 +80,14 @@ extension FormatVersion {
     /// Regions replay each other's journal entries. An older program would send a replayed write back to its region,
     /// and would lose the `HiddenNumbers` of its entry.
     package static let regionReplay = Self(rawValue: 23)
-    /// Nodes take consistent cuts for backups, and admit one backup per destination.
+    /// Nodes take consistent cuts for backups, and run only one backup at a time per destination.
     package static let backupCuts = Self(rawValue: 24)
     /// Nodes report changed keys to the nodes whose clients cache values. An older program would report none.
     package static let tracking = Self(rawValue: 25)
     /// Owners report ballots that they have promised but not stored, nodes probe each other's clocks, and puts carry
     /// more conditions.
     package static let openPromises = Self(rawValue: 26)
-    /// The format that this program reads, and writes once all members read it.
+    /// The newest format that this program reads. It writes this format once all members can read it.
     package static let newest = Self.openPromises
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
@@ -125,11 +126,11 @@ extension FormatVersion {
 extension FormatVersion {
     /// When a format is recorded in the data directory. From then on, older programs refuse to open it.
     package enum DiskUpgrade: Sendable {
-        /// Older programs can read or ignore everything that the format stores.
+        /// The format is never recorded, because older programs can read or ignore everything that it stores.
         case never
-        /// When the feature is first used.
+        /// The format is recorded when its feature is first used.
         case onFirstUse
-        /// As soon as the last node is upgraded and all nodes are up.
+        /// The format is recorded as soon as the last node is upgraded and all nodes are up.
         case automatic
     }
 

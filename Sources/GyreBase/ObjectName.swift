@@ -7,7 +7,7 @@ package enum ObjectNameError: Error, Equatable, Sendable, CustomStringConvertibl
     /// The key is empty or longer than the limit.
     case key(bytes: Int, bytesMax: Int)
 
-    /// The limit and the rejected length.
+    /// An error message that states the limit and the rejected length.
     package var description: String {
         switch self {
         case .bucket(let bytes, let bytesMax): "a bucket name must be 1 to \(bytesMax) bytes long, not \(bytes)"

@@ -1,4 +1,5 @@
-/// Visits the members of a changing set in turn, so that a periodic message does not cost more in a larger cluster.
+/// Chooses a few peers at a time in round-robin order, so that the rate of a periodic message does not grow with the
+/// cluster. The set of peers may change between calls.
 package struct Rotation: Sendable {
     /// How many peers get a periodic message in one second.
     package static let peersPerSecond = 2

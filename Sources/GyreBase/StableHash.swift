@@ -45,7 +45,7 @@ package final class RunningHash {
     /// The number of bytes that were added.
     package private(set) var count = 0
 
-    /// Creates the hash of no bytes under `seed`.
+    /// Starts an incremental hash with `seed` and no input.
     package init(seed: UInt64) {
         guard let state = gyre_xxh3_64_begin(seed) else { preconditionFailure("no memory") }
         self.state = state

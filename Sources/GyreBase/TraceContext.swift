@@ -6,7 +6,7 @@ package struct TraceContext: Hashable, Sendable {
     /// Bytes of the encoded form.
     package static let bytes = 25
 
-    /// The upper half of the trace's 128 bits.
+    /// The upper half of the 128-bit trace ID.
     package let traceHigh: UInt64
     /// The lower half of the trace ID.
     package let traceLow: UInt64

@@ -57,8 +57,8 @@ package struct Ballots: Hashable, Sendable {
         }
     }
 
-    /// Keeps the higher ballot of each cluster, with its pinned versions. Equal ballots pin the versions that both
-    /// sides pin.
+    /// Keeps the higher ballot of each cluster, with its pinned versions. If the ballots are equal, only the versions
+    /// that both sides pin stay pinned.
     func joiningEntries(of other: Ballots) -> Ballots {
         var joined = Ballots(entries: self.entries)
         for var theirs in other.entries {
@@ -85,14 +85,15 @@ extension Siblings {
         self.ballots.set(Ballots.Entry(cluster: cluster, ballot: ballot, pinned: self.versions.map(\.dot)))
     }
 
-    /// Whether any higher ballot of `cluster` drops all versions. A write that may itself be dropped can then supersede
-    /// them without losing anything.
+    /// Whether all versions are marked and no other cluster pins one, so that a higher ballot of `cluster` can drop
+    /// them all. Superseding them then loses nothing, even if the superseding write is later dropped itself.
     package func dependsOnly(on cluster: ClusterID) -> Bool {
         self.ballots.entries.allSatisfy { $0.cluster == cluster || $0.pinned.isEmpty }
             && self.versions.allSatisfy { self.ballots.marks($0.dot) }
     }
 
-    /// Whether this record and `other` have the same ballots and versions. Their contexts may differ by dropped writes.
+    /// Whether this record and `other` have the same ballots and versions. Contexts are not compared, because one may
+    /// also cover writes that a ballot has dropped.
     package func agrees(with other: Siblings) -> Bool {
         self.ballots == other.ballots && self.versions.elementsEqual(other.versions) { $0.dot == $1.dot }
     }

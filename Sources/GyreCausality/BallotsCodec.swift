@@ -9,7 +9,7 @@ package import NIOCore
 extension Ballots {
     /// The first byte of the prefix. No record without ballots begins with it.
     static let firstByte: UInt8 = 0x02
-    /// The encoded length in the usual case, where one cluster pins a single marked version.
+    /// The value of the prefix's length field in the usual case, where one cluster pins a single marked version.
     private static let usualBytes: UInt8 = 28
     /// The size of the whole prefix in the usual case.
     static let usualPrefixBytes = Int(Self.usualBytes) + 2

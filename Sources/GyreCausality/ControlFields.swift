@@ -26,7 +26,8 @@ struct ControlField {
     static let trim = ControlField("\0trim")
     /// A `Lifetime`.
     static let lifetime = ControlField("\0life")
-    /// The writes whose members were removed when another value or a delete replaced a collection.
+    /// A `VersionVector` of the writes that were seen by a put or delete that replaced a collection. A merge removes
+    /// the members that those writes added.
     static let seen = ControlField("\0seen")
     /// The original expiry of a retired (long expired) version, and whether its value was dropped.
     static let retired = ControlField("\0retired")

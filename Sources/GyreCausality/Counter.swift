@@ -26,8 +26,8 @@ package struct Counter: Hashable, Sendable {
         let dot: Dot
         /// Nil if the value is not an integer.
         let value: Int64?
-        /// Whether the base was deleted, in which case its value is 0. A put that the delete had not seen is either
-        /// later than this base or would be hidden anyway.
+        /// Whether the base was deleted, in which case its value is 0. A deleted base still takes part in joins: a
+        /// later concurrent put replaces it, and an earlier one would have lost to this base anyway.
         var isOver = false
 
         func isLater(than other: Base?) -> Bool {
@@ -77,7 +77,7 @@ package struct Counter: Hashable, Sendable {
         for (author, theirs) in other.parts {
             self.change(author) { part in
                 if theirs.addedBy > part.addedBy { (part.added, part.addedBy) = (theirs.added, theirs.addedBy) }
-                // If `seenBy` is equal on both sides, a part that `addAnew` has reset to 0 is newer.
+                // If `seenBy` is equal on both sides, prefer a `seen` of 0, which comes from a later `addAnew`.
                 if theirs.seenBy > part.seenBy || theirs.seenBy == part.seenBy && theirs.seen == 0 {
                     (part.seen, part.seenBy) = (theirs.seen, theirs.seenBy)
                 }
@@ -95,7 +95,7 @@ package struct Counter: Hashable, Sendable {
         if let base = self.base { self.base = Base(time: base.time, dot: base.dot, value: 0, isOver: true) }
     }
 
-    /// Marks as removed the increments that the writer of `other` has seen and no longer has.
+    /// Marks as removed each coordinator's increments that `other` lacks although its writer has seen them.
     mutating func forgetIncrements(missingIn other: Counter, hasSeen: (Dot) -> Bool) {
         for (index, (author, part)) in self.parts.enumerated() where part.addedBy > other.lastAdded(by: author) {
             if hasSeen(Dot(node: author, counter: part.addedBy)) { self.parts[index].part.forget() }
@@ -119,7 +119,7 @@ package struct Counter: Hashable, Sendable {
     /// Whether any increment has not been removed by a later put or delete.
     var hasIncrements: Bool { self.parts.contains { $0.part.addedBy > $0.part.seenBy } }
 
-    /// Whether this tally's base or one of its increments still counts in `joined`, a join that includes it.
+    /// Whether this tally's base or one of its increments is still live in `joined`, which has merged this tally.
     func counts(in joined: Counter) -> Bool {
         self.livingBase != nil && self.base == joined.base
             || joined.parts.contains { self.lastAdded(by: $0.author) > $0.part.seenBy }
@@ -153,7 +153,7 @@ package struct Counter: Hashable, Sendable {
     /// The tally of a version. For a plain put, this is the version's value as the base.
     package init(_ version: Version) {
         if let field = version.metadata.control(.tally), let counter = Counter(encoded: field) { self = counter }
-        // A plain put is its own base.
+        // A version that a plain put wrote uses its value as the base.
         if self.base == nil, version.metadata.control(.summed) == nil, !version.isGone {
             self.base = Base(time: Lifetime(version).date, dot: version.dot, value: Self.number(version.value))
         }
@@ -208,7 +208,8 @@ package struct Counter: Hashable, Sendable {
 
     /// Adds the tally that the writer read from `record` at `now` to the metadata of its put.
     ///
-    /// The put supersedes everything that was read, but its coordinator may have stored less than that.
+    /// The put supersedes every version that was read. Its coordinator may lack some of those versions, so it cannot
+    /// compute the tally from its local record.
     package static func carrying(
         _ record: ByteBuffer, in metadata: VersionMetadata, seen: Seen, at now: WallTime
     ) -> VersionMetadata {
@@ -236,8 +237,8 @@ package struct Counter: Hashable, Sendable {
         if versions.allSatisfy({ $0.isExpired(at: now) }) { self.forget() }
     }
 
-    /// The form in which `version` is stored next to `siblings`, of which its writer had seen the `covered` ones. A
-    /// version that does not involve a counter only loses its control fields.
+    /// Returns the version to store for the put `version`, with its tally updated from `siblings`. `covered` tells
+    /// which siblings the writer had seen. If no counter is involved, only the control fields are removed.
     package static func version(
         _ version: Version, beside siblings: Siblings, covered: (Version) -> Bool, at now: WallTime
     ) -> Version {
@@ -266,7 +267,7 @@ package struct Counter: Hashable, Sendable {
         guard let change else {
             for sibling in siblings.versions where covered(sibling) { counter.join(Counter(sibling)) }
             counter.forget()
-            // A plain put is its own base.
+            // A plain put stores no base, because readers use its value as the base.
             if !isEnd { counter.base = nil }
             return Version(
                 dot: version.dot, time: version.time,
@@ -291,7 +292,8 @@ package struct Counter: Hashable, Sendable {
                 ?? siblings.showingLatest().versions.first?.withoutStringJournal?.value ?? version.value)
     }
 
-    /// `latest` with the sum of all `versions`, if they are a counter.
+    /// Returns `latest` with its value replaced by the counter sum of all `versions`, or unchanged if none is a
+    /// counter.
     static func joined(_ latest: Version, with versions: [Version]) -> Version {
         guard versions.contains(where: { $0.isCounter }) else { return latest }
         var counter = Counter()

@@ -12,6 +12,7 @@ extension HybridTime {
         self = max(HybridTime(wall: WallTime(milliseconds: earliest), logical: 0), latest?.next ?? .zero)
     }
 
-    /// One logical step later. A value that is carried forward uses this, so that any concurrent write wins over it.
+    /// The next higher timestamp. A rewrite of an existing value uses it, so that any concurrent write is later and
+    /// wins.
     package var next: HybridTime { self.rawValue == .max ? self : HybridTime(rawValue: self.rawValue + 1) }
 }

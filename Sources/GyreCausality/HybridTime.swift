@@ -16,17 +16,17 @@ package struct HybridTime: Hashable, Comparable, Sendable {
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The reading at `wall`, saturated to 48 bits, with the given logical part.
+    /// Creates a timestamp from a wall-clock time, which is clamped to 48 bits, and a logical part.
     package init(wall: WallTime, logical: UInt16) {
         self.rawValue = min(wall.milliseconds, Self.millisecondsMax) << 16 | UInt64(logical)
     }
 
     /// The wall-clock part.
     package var wall: WallTime { WallTime(milliseconds: self.rawValue >> 16) }
-    /// The logical part: orders readings within one millisecond.
+    /// The logical part, which orders timestamps within one millisecond.
     package var logical: UInt16 { UInt16(truncatingIfNeeded: self.rawValue) }
 
-    /// Clock order.
+    /// Orders by wall-clock part, then by logical part.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
@@ -48,10 +48,10 @@ package struct HybridClock: Sendable {
     /// How far ahead of the wall clock a timestamp may be. A later one comes from a faulty clock, and must not pull the
     /// cluster's clocks forward.
     package static let driftMax = TimeSpan.seconds(3_600)
-    /// While the clock is ahead, it runs slower by one part in this many, so that the wall clock catches up.
+    /// While the clock is ahead, it loses one millisecond in every `slowness`, so that the wall clock catches up.
     private static let slowness: Int64 = 1_000
 
-    /// Starts a clock that never shows less than `last`.
+    /// Creates a clock that continues after the timestamp `last`.
     package init(resumingAfter last: HybridTime = .zero) { self.last = last }
 
     /// Returns a timestamp later than all previous ones. The clock stops only at the end of its range, in the year

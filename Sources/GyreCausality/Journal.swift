@@ -11,7 +11,7 @@ package struct JournalMark: Hashable, Sendable {
     package private(set) var name: UInt64 = 0
     /// The hash of the last entry, seeded with the checksum of those before it.
     private var checksum: UInt64 = 0
-    /// The bytes of all entries, including those that a large journal has dropped.
+    /// The total size of all entries in bytes, including entries that a large journal has dropped.
     package private(set) var length = 0
 
     /// The position before the first entry. A reader that has no part of a journal uses this mark.
@@ -40,7 +40,8 @@ package struct JournalMark: Hashable, Sendable {
     /// Whether this mark requests a page (see `page(at:)`).
     package var isPage: Bool { self.checksum == Self.whole.checksum && self.name != 0 }
 
-    /// Appends name (8), checksum (8) and length (4). A length that 4 bytes cannot hold is 0xFFFFFFFF and 8 more bytes.
+    /// Appends the name (8 bytes), the checksum (8) and the length (4). A length that does not fit is written as
+    /// 0xFFFFFFFF, followed by the length in 8 bytes.
     package func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.name)
         writer.writeInteger(self.checksum)
@@ -141,7 +142,7 @@ extension Version {
     /// The mark at the end of the journal, or nil if the value is not a journal.
     package var journal: JournalMark? { self.metadata.control(.journal).flatMap(JournalMark.init) }
 
-    /// The number of journal bytes that precede the value. It is zero unless the version is a tail.
+    /// The number of journal bytes that this version omits before its value. It is zero unless the version is a tail.
     package var bytesMissing: Int {
         self.journal.map { $0.length - self.journalStart.length - self.value.readableBytes } ?? 0
     }

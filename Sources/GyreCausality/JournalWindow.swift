@@ -13,7 +13,7 @@ package struct JournalWindow: Hashable, Sendable {
         self.liveBytes = liveBytes
     }
 
-    /// Appends the start, and the live bytes as a varint.
+    /// Appends `start`, then `liveBytes` as a varint.
     func encode(into writer: inout ByteWriter) {
         self.start.encode(into: &writer)
         writer.writeVarint(UInt64(self.liveBytes))

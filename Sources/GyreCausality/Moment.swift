@@ -33,8 +33,8 @@ package struct Moment: Hashable, Sendable {
     /// The context for a delete that removes the versions of `object` written before this moment, and no later ones.
     ///
     /// It also covers what those versions superseded, so that a stale owner stops returning such values. A context
-    /// entry covers all earlier dots of its author. With timestamps, one of those dots can count as later than the
-    /// moment, and the older version is then kept too.
+    /// cannot cover a dot without the earlier dots of the same node. If a version's timestamp places it after the
+    /// moment, the versions with higher dots of that node are therefore kept too.
     package func context(of object: Siblings) -> VersionVector {
         var context = object.context
         for version in object.versions where !self.isAfter(version) { context.lower(below: version.dot) }

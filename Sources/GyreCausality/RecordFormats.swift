@@ -11,16 +11,16 @@ extension Siblings {
         return self.hasBallots(record) ? .ballots : .first
     }
 
-    /// A complete encoded record in a form that a client of `format` reads. The values are the same.
+    /// Converts a complete encoded record to a form that a client of `format` can read. The values do not change.
     package static func downgraded(_ record: ByteBuffer, to format: FormatVersion) -> ByteBuffer {
         let record = format < .ballots ? self.withoutBallots(record) : record
         guard format < .largeValues, let siblings = self.withLargeValues(record) else { return record }
         return siblings.withoutJournals().encoded
     }
 
-    /// Decodes a record that has a journal of `FormatVersion.largeValues`. Returns nil for any other record.
+    /// Decodes a record if one of its journals requires `FormatVersion.largeValues`. Returns nil for any other record.
     ///
-    /// A record that cannot be decoded also gives nil. Its reader reports the damage.
+    /// Also returns nil for a record that cannot be decoded. The code that reads its value reports the damage.
     private static func withLargeValues(_ record: ByteBuffer) -> Siblings? {
         guard (try? self.peek(record))?.hasJournal == true, let siblings = try? Siblings(encoded: record) else {
             return nil
@@ -30,6 +30,7 @@ extension Siblings {
 }
 
 extension Version {
-    /// Format 22 is also the first in which a reader accepts hidden numbers in any entry of a journal.
+    /// Whether the version requires `FormatVersion.largeValues`. That format (22) is also the first that allows
+    /// `HiddenNumbers` in every entry of a journal.
     fileprivate var needsLargeValues: Bool { self.isStringJournal || self.isLargeJournal || self.listsHiddenNumbers }
 }

@@ -69,14 +69,14 @@ package struct Siblings: Hashable, Sendable {
 
     /// Whether `dot` is newer than every dot of its node in the context, as `put` requires.
     ///
-    /// If a newly issued dot is not fresh, the key's context was forged or the node's disk was rolled back. The
+    /// If this is false for a newly issued dot, the key's context was forged or the node's disk was rolled back. The
     /// coordinator must then refuse the put.
     package func isFresh(_ dot: Dot) -> Bool { dot.counter > self.context.counter(of: dot.node) }
 
     /// Adds `version`, whose dot the coordinator has just issued, and removes the versions that its writer had seen.
     ///
-    /// The dot must be fresh (`isFresh`). A given context that covers this dot or a later one of the coordinator must
-    /// be forged. That entry is lowered, so that it cannot hide later puts.
+    /// The dot must satisfy `isFresh`. A client's context that already covers this dot can only be forged. The
+    /// coordinator's entry in the context is then lowered to this dot, so that it cannot hide later puts.
     package mutating func put(_ version: Version, seen: Seen) {
         precondition(self.isFresh(version.dot), "dot \(version.dot) put again")
         self.remove(seen: seen)

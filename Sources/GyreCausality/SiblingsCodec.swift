@@ -45,7 +45,7 @@ extension Siblings {
         self.encode(flags, into: &buffer)
     }
 
-    /// The flags byte, and an upper bound on the encoded size.
+    /// The flags byte of the encoded record, and an upper bound on the record's encoded size.
     private var head: (flags: UInt8, bytes: Int) {
         var bytes = 11 + self.context.encodedBytesMax + self.ballots.entries.count * Ballots.usualPrefixBytes
         var flags = Format.version
@@ -116,8 +116,9 @@ extension Siblings {
         return try VersionVector(decoding: &reader)
     }
 
-    /// Builds a record with an empty value from the `beginning` of a record of `recordBytes` bytes. Returns nil unless
-    /// the record has exactly one version, which is not a journal, and `beginning` has everything before the value.
+    /// Builds a copy of a record with an empty value, given only its first bytes (`beginning`) and its total size.
+    /// Returns nil unless the record has exactly one version, which is not a journal, and `beginning` contains
+    /// everything before the value.
     package static func head(ofRecordBeginningWith beginning: ByteBuffer, recordBytes: Int) -> ByteBuffer? {
         var reader = ByteReader(beginning)
         guard let summary = try? self.readSummary(from: &reader), summary.versionCount == 1, !summary.hasJournal,

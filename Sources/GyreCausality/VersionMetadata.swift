@@ -22,8 +22,8 @@ package struct MetadataField: Hashable, Sendable {
 /// Every instance is within the limits below, so it can always be encoded and decoded again. The fields keep the
 /// client's order, which is significant for equality. Safe to use from any thread.
 package struct VersionMetadata: Hashable, Sendable {
-    /// The encoded form, so that decoding and copying build no objects. Empty metadata is nil, because all empty
-    /// buffers share one reference count, on which threads would contend whenever a put is copied.
+    /// The metadata is kept encoded, so that decoding and copying allocate nothing. Empty metadata is nil rather than
+    /// an empty buffer: all empty buffers share one reference count, on which threads would contend.
     private let bytes: ByteBuffer?
 
     /// The content type, not interpreted; empty when the client gave none.
@@ -91,7 +91,7 @@ package struct VersionMetadata: Hashable, Sendable {
         if let bytes = self.bytes { buffer.writeImmutableBuffer(bytes) } else { buffer.writeInteger(0 as UInt16) }
     }
 
-    /// Reads what `encode` wrote, as a slice; refuses what is above a limit.
+    /// Reads what `encode` wrote, without copying the bytes. Throws if a size or count limit is exceeded.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let before = buffer.readableBytes
         _ = try buffer.skipCounted(bytesMax: Self.contentTypeBytesMax)

@@ -6,7 +6,7 @@ package struct WriteBallot: Hashable, Comparable, Sendable {
     /// Lower than every ballot that a node issues. It stands for a record without a ballot.
     package static let zero = WriteBallot(number: 0, proposer: 0)
 
-    /// A reading of the proposer's ballot counter.
+    /// The value of the proposer's ballot counter when it issued the ballot.
     @usableFromInline package let number: UInt64
     /// Identifies one incarnation of one node. The lowest bit is set in the second ballot of a lock.
     @usableFromInline package let proposer: UInt64
@@ -46,7 +46,7 @@ package struct WriteProposal: Hashable, Sendable {
     /// The cluster in which the ballot was issued.
     package let cluster: ClusterID
     package let ballot: WriteBallot
-    /// Whether the put is a plain `SET`, for which no owner has made a promise.
+    /// Whether the put is a plain `SET`, which is written without first asking the owners to promise its ballot.
     package let isPlainSet: Bool
 
     package init(cluster: ClusterID, ballot: WriteBallot, isPlainSet: Bool) {

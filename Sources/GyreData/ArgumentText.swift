@@ -29,7 +29,7 @@ extension TimeSpan {
             rest = rest.dropFirst(digits.count).drop(while: \.isWhitespace)
             let name = rest.prefix(while: \.isLetter)
             rest = rest.dropFirst(name.count).drop(while: \.isWhitespace)
-            // Each unit is shorter than the one before it.
+            // Units must appear in descending order, each at most once.
             units = units.drop { !$0.names.contains(name.lowercased()) }
             guard let count = Double(digits), name != "M", let unit = units.popFirst() else { return nil }
             seconds += count * unit.seconds
@@ -38,7 +38,7 @@ extension TimeSpan {
         self.init(nanoseconds: Int64((seconds * 1_000_000_000).rounded()))
     }
 
-    /// The duration as the TTL of a write, which has whole milliseconds and is never zero.
+    /// The duration as a TTL: whole milliseconds, and at least 1.
     package var timeToLiveMilliseconds: UInt64 { UInt64(Swift.max(1, self.wholeMilliseconds)) }
 }
 
@@ -46,7 +46,7 @@ extension QuorumSize {
     /// Describes the accepted forms, for error messages.
     package static let parsedForms = "a number from 1 to N, 'one', 'quorum', 'all' or 'default'"
 
-    /// Parses R, W, PR or PW. Only the node can check a number against N.
+    /// Parses the value of R, W, PR or PW. A number is not checked against N, which only the node knows.
     package init?(parsing text: String) {
         switch text {
         case "default": self = .standard

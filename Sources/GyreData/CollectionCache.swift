@@ -43,7 +43,7 @@ final class CollectionCache {
     private var known: [ObjectName: Known] = [:]
     private var bytes = 0
     private var reservation: Reservation
-    /// The memory of the large records that wait to be decoded.
+    /// The memory reserved for large records that are waiting to be decoded.
     private var undecoded: Reservation
     private var sweptAt = Instant.start
     /// The large collection that was last evicted for lack of room, until it is cached again.
@@ -187,7 +187,7 @@ final class CollectionCache {
             self.fetch(get, through: sender, loads: loads + 1, then: then)
         }
         if let cached, cached.isLarge, cached.mark != get.journal {
-            // A load has ended since this read began.
+            // Another load has cached the collection since this read began, so just repeat the read.
             again(nil)
         } else {
             self.forget(get.name)
@@ -321,7 +321,7 @@ final class CollectionCache {
         }
     }
 
-    /// Keeps the hash order of a collection that was scanned, because requests for further pages will follow.
+    /// Keeps the hash index of a collection that was scanned, because requests for further pages will follow.
     func noteScan(of name: ObjectName) {
         guard var journal = self.known[name]?.journal.collection else { return }
         journal.keepHashOrder()

@@ -3,9 +3,9 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// Reads and decodes large collections for the `CollectionCache`, without a lock and once for all waiting readers.
+/// Reads and decodes large collections for the `CollectionCache`. A load takes no lock, and serves all waiting readers.
 ///
-/// The journal may come from any replica, because every command still asks a majority for the entries after it.
+/// The journal may come from a stale replica, because every command still asks a majority for any later entries.
 final class CollectionLoader {
     /// Consecutive bytes of one journal.
     private struct Pages: Sendable {

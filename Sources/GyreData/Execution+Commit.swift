@@ -6,8 +6,8 @@ import GyreMessages
 extension Execution {
     /// Writes the changes of all jobs, or confirms their reads. Every write of an `Execution` starts here.
     func commit() {
-        // A job that arrived after the read has undone an earlier job's change. No write will validate the read, so
-        // repeat it.
+        // A late job has undone an earlier job's change, so no write remains that would detect a lost lock. Read the
+        // key again.
         if self.leavesLateJobs { return self.beginAgain() }
         if self.executor.store.isTimeDisputed, self.transaction.keys.contains(where: \.dependsOnTime) {
             return self.end(.failed(.clocksDisagree))
@@ -22,7 +22,8 @@ extension Execution {
 
     /// Reserves memory for writes that are larger than their requests, such as that of `SETBIT` at a high offset.
     ///
-    /// Any free memory suffices, so that a node with little memory can still change its largest values one at a time.
+    /// This succeeds if any memory is free, even less than is needed. A node with little memory can thus still change
+    /// its largest values one at a time.
     private func reserveWrites() -> Bool {
         let written = self.transaction.measureWrites()
         guard written > Reservation.freeBytes else { return true }

@@ -112,7 +112,7 @@ extension Execution {
         let list = change.list
         let seals = !change.sealedRanks.isEmpty
         let named = Set(list.segments.map(\.id.family))
-        // A list stays in the registry of a segment family for as long as it references a segment of that family.
+        // Skip the families that the list already references, because it is still in their registries.
         var families = list.sums.new > 0 ? named.sorted() : []
         let family = self.executor.family(toSeal: name, referenced: named)
         if seals, !named.contains(family) { families.append(family) }

@@ -4,7 +4,8 @@ import GyreMessages
 
 /// Validates the reads of strict keys that are locked with a lease but not written (docs/internals/strict-keys.md).
 extension Execution {
-    /// A hash with more fields is read again in a transaction, which costs less than searching for its next expiry.
+    /// Above this number of fields, repeating the read in a transaction is cheaper than searching a hash for its next
+    /// expiry.
     private static let searchedFieldsMax = 4_096
 
     /// Restarts the work if an earlier write could still contradict its result. Returns true if it was restarted.

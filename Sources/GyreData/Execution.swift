@@ -51,7 +51,7 @@ package final class Execution {
     private(set) var way: Way
     /// The queue from which the jobs are taken, and in which later jobs wait.
     let queue: Executor.Queue?
-    /// If set, sends the read and the write with its own quorums and timeout.
+    /// If set, the read and the write go through this sender, which applies the client's quorums and timeout.
     let sender: (any RequestSender)?
     private(set) var jobs: [Executor.Job]
     /// The number of jobs that were waiting when the read of a single key began. See `leavesLateJobs`.
@@ -68,7 +68,7 @@ package final class Execution {
     private var journalBytes = 0
     /// The part of the reservation that covers the growth of the keys.
     private var grownBytes = 0
-    /// The key of this execution in `Executor.renewing`.
+    /// The dictionary key of this execution in `Executor.renewing`.
     private var number: UInt64?
     private(set) var (attempts, extensions) = (0, 0)
     /// Whether the transaction may read a key from only one replica. After a conflict, it instead reads and repairs all
@@ -120,7 +120,7 @@ package final class Execution {
                 case .success(let key):
                     self.forwardAt = self.executor.store.instant
                     self.apply(to: CollectionOfOne(key))
-                // A large collection is being loaded, and the retry waits for it without locks.
+                // A large collection is being loaded. Release the locks, and wait for the load in `begin`.
                 case .failure(.conflict) where self.way != .unlocked: self.retry()
                 case .failure(let failure): self.end(.failed(failure))
                 }
@@ -277,14 +277,15 @@ package final class Execution {
             case .success(let key):
                 keys.append(key)
                 self.readInOrder(after: keys.takeAll())
-            // A large collection is being loaded, and the retry waits for it without locks.
+            // A large collection is being loaded. Release the locks, and wait for the load in `begin`.
             case .failure(.conflict) where self.way != .unlocked: self.retry()
             case .failure(let failure): self.end(.failed(failure))
             }
         }
     }
 
-    /// Returns the memory to reserve for one more key. Journals count only as far as they exceed the cache's limit.
+    /// Returns the memory to reserve for one more key. Journals are already counted by the `CollectionCache`, so only
+    /// the part of their total size that exceeds its limit is reserved.
     private func count(_ key: KeyState) -> Int {
         let bytes = key.name.key.readableBytes + 2 * Reservation.itemBytes
         guard key.wasJournal else { return bytes + key.bytes }
@@ -308,7 +309,7 @@ package final class Execution {
         let headOnly = self.mode.contains(.headOnly)
         Fanout.run(names.count, bringingValues: !headOnly) { place, fanout in
             var get = GetRequest(name: names[place], reads: reads, headOnly: headOnly, lock: lock)
-            // The read of a strict key may need its lock, whose holder may be waiting for the locks of this execution.
+            // A strict read may need the key's lock. Waiting for it while holding other locks could deadlock.
             get.waitsForLock = self.way == .unlocked
             self.executor.cache.read(get) { result in
                 switch result.flatMap(self.keep) {
@@ -339,7 +340,7 @@ package final class Execution {
         for key in keys { transaction.add(key) }
         (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
         guard self.executor.store.isTurnOver else { return self.resume() }
-        // Reserve memory for a single key only if its work is deferred. Defer it only if room for the reply remains.
+        // A single key has no reservation yet. Yield only if memory suffices for the key and its reply.
         if self.reservation.bytes == 0, self.names.count == 1 {
             let bytes = self.count(self.transaction.keys[0])
             guard self.executor.memory.hasRoom(for: 4 * bytes) else { return self.resume() }
@@ -392,8 +393,8 @@ package final class Execution {
 
     /// Whether the jobs that arrived after the read of a strict key began must wait for another read.
     ///
-    /// The lock may have been lost before they arrived, and another node may have written since. Only a write by this
-    /// execution would detect that.
+    /// The lock may have been lost before they arrived, and another node may have written since, so they could see a
+    /// stale value. A write would detect the lost lock, but this execution writes nothing.
     var leavesLateJobs: Bool {
         self.jobs.count > self.earlyCount && !self.transaction.hasWrites
             && self.executor.store.usesBallots(in: self.names[0].bucket)
@@ -456,7 +457,8 @@ package final class Execution {
     }
 
     /// If a single job may have caused the error, requeues each job to run alone, so that it does not fail the others.
-    /// After a slow failure, returns the waiting jobs for refusal, because they would wait as long for the same keys.
+    /// Returns the waiting jobs that the caller must refuse: all of them after a slow failure, because they would wait
+    /// as long for the same keys, and otherwise none.
     private func sortOut(_ queue: Executor.Queue, after error: ExecutionError) -> [Executor.Job] {
         let took = self.executor.store.instant.since(self.beganAt)
         guard error.mayBeCausedByOneCommand(after: took) else {

@@ -22,8 +22,8 @@ extension Executor.Queue {
         return self.takeFirst(jobs.count)
     }
 
-    /// Requeues the jobs that add no data after a full disk has refused the shared write of `jobs`. Producers thus
-    /// cannot keep consumers from draining a key.
+    /// After a full disk has refused the shared write of `jobs`, moves the jobs that add no data back to the queue to
+    /// run again. Producers thus cannot keep consumers from draining a key.
     func repeatRemovals(among jobs: inout [Executor.Job]) {
         guard jobs.contains(where: \.addsData) else { return }
         let removals = jobs.filter { !$0.addsData }

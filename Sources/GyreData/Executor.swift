@@ -12,7 +12,8 @@ package protocol Work: AnyObject {
     func finish(_ error: ExecutionError?)
     /// Whether the work combines independent commands. If so, it fails unless it can commit atomically.
     var isJoined: Bool { get }
-    /// The memory that is already reserved for the request. It also covers the same number of bytes of writes.
+    /// The memory that is already reserved for the request. The execution subtracts it from what it reserves for
+    /// writes.
     var requestBytes: Int { get }
 }
 
@@ -66,7 +67,8 @@ package enum ExecutionError: Error, Hashable, Sendable {
         }
     }
 
-    /// Whether joined commands that failed without effect after `span` may succeed if they are run one by one.
+    /// Whether one of several joined commands may have caused this error, so that the others could succeed if run
+    /// separately. `span` is how long the failed execution took.
     package func mayBeCausedByOneCommand(after span: TimeSpan) -> Bool {
         switch self {
         case .failed(.unavailable), .failed(.clocksDisagree): span < Execution.slowFailure
@@ -96,7 +98,8 @@ package final class Executor {
         package let rawValue: UInt8
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// The work changes nothing, so it takes locks only if it may have read part of a transaction.
+        /// The work changes nothing. It runs without locks, and again under locks if it may have seen only part of
+        /// another transaction's writes.
         package static let readOnly = Mode(rawValue: 1)
         /// The work does not read values.
         package static let headOnly = Mode(rawValue: 2)
@@ -106,7 +109,8 @@ package final class Executor {
         package static let atomic = Mode(rawValue: 8)
         /// The work shares its transaction with no other work.
         static let alone = Mode(rawValue: 16)
-        /// The work is internal to the node. An admitted transaction or another region may be waiting for it.
+        /// The work bypasses the `AdmissionWindow`, because an admitted transaction or another region may be waiting
+        /// for it.
         static let skipsAdmission = Mode(rawValue: 32)
     }
 
@@ -122,7 +126,8 @@ package final class Executor {
     /// The jobs that wait until the running `Execution` has released their keys.
     final class Queue {
         var waiting: [Job] = []
-        /// The number of jobs at the front that failed only because of other jobs. They run again without later jobs.
+        /// The number of jobs at the front that failed only because of other jobs. They are retried without the jobs
+        /// behind them.
         var repeatedCount = 0
         /// The keys under which this queue is registered in `transactionQueues`.
         fileprivate var names: [ObjectName] = []
@@ -183,7 +188,7 @@ package final class Executor {
     private var transactionQueues: [ObjectName: Queue] = [:]
     /// The executions that may have to renew locks, by their numbers.
     var renewing: [UInt64: Execution] = [:]
-    /// How many garbage collection rounds have announced tombstones to this node.
+    /// The number of calls to `onCollecting`, one for each garbage collection round that removes tombstones.
     var collectionRounds: UInt64 = 0
     private var fieldExpiries: [ObjectName: UInt64] = [:]
     private var nextFieldExpiry = UInt64.max

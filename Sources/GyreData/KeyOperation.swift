@@ -113,7 +113,7 @@ extension CollectionChange {
 }
 
 extension KeyOutcome {
-    /// Returns this outcome with the context that the write has given the key.
+    /// Returns this outcome with its context replaced by `context`, the key's context after the write.
     package func written(_ context: VersionVector) -> KeyOutcome {
         guard case .changed(_, let members) = self else { return self }
         return .changed(context: context, members: members)

@@ -33,7 +33,7 @@ private final class KeyOperationWork: Work, RequestSender {
     private let deadline: Instant
     private let trace: TraceContext?
     private let reply: (ClientResponse) -> Void
-    /// The memory of the members that the reply lists.
+    /// The memory reserved for the members that the reply lists.
     private var reservation: Reservation
     /// Nil until the operation has been applied.
     private var result: Result<KeyOutcome, Failure>?

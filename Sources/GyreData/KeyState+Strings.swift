@@ -23,11 +23,11 @@ extension KeyState {
             ?? ByteBuffer()
     }
 
-    /// The value of a counter.
+    /// Returns the value as an integer, or nil if the key does not exist.
     package func integer() throws(KeyError) -> Int64? {
         guard self.kind == nil else { throw .wrongType }
         guard let text = self.value else { return nil }
-        // The `value` of a paged string is empty, which is not a number either.
+        // A paged string has an empty `value`, so it correctly fails as not an integer.
         guard let number = Counter.number(text) else { throw .notInteger }
         return number
     }

@@ -5,8 +5,8 @@ import NIOCore
 
 /// Builds the write that stores the changes to a key.
 extension KeyState {
-    /// Expired hash fields are removed only after this many milliseconds, so that a clock that is briefly ahead removes
-    /// none.
+    /// Expired hash fields are removed only after this many milliseconds, so that a clock that is briefly ahead does
+    /// not remove live fields.
     private static let expiredMargin: UInt64 = 120_000
 
     var isChanged: Bool { if case .none = self.edit { false } else { true } }
@@ -55,7 +55,7 @@ extension KeyState {
         var intent = Intent(expiry: self.expiry)
         if !self.exists, byRules {
             put.metadata = Counter.ending
-            // Include the removed increments (`HiddenNumbers`), because the node has only the tail of a journal.
+            // Include the `HiddenNumbers`. The node cannot derive them, because it reads only the journal's tail.
             if var members = self.stored?.journal?.all, members.hasNumbers, !self.wasLarge {
                 members.removeAll()
                 intent.note(members)
@@ -76,7 +76,7 @@ extension KeyState {
         where self.isReplaced
             ? byRules && self.lock != nil : self.stored.map({ Counter($0.version).hasRoom(for: change) }) ?? true:
             put.metadata = Counter.adding(change)
-            // The write may include the counter that was read only if the key is locked.
+            // Without a lock, add to the coordinator's stored counter instead of the one that was read.
             if self.lock == nil { put.seen = .overwrite }
         case .value: put.metadata = self.metadata
         case .hyperLogLog where byRules:

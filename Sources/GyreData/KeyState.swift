@@ -73,7 +73,8 @@ package struct KeyState: Sendable {
     package var limits = CollectionLimits.ordinary
 
     let stored: Stored?
-    /// Nil if the key does not exist. Empty after a head-only read, for a changed collection, and if `pages` is set.
+    /// The stored bytes, or nil if the key does not exist. Empty after a head-only read, for a changed collection, and
+    /// if `pages` is set.
     private(set) var value: ByteBuffer?
     /// The string, if it was read from a journal or is large and was changed in part.
     private(set) var pages: PagedString?
@@ -102,14 +103,15 @@ package struct KeyState: Sendable {
     /// The metadata of the string that was last stored with `put`.
     private(set) var metadata = VersionMetadata.none
 
-    /// Whether a client that is blocked on the stream under this key may now get another reply.
+    /// Whether the key's stream has changed in a way that must wake blocked readers.
     var concernsReaders = false
 
-    /// The number of the current access to a key within the transaction. `changedAt` and the three fields after it
-    /// record this number, or 0 for never, and `Transaction.stages` orders the writes by them.
+    /// A counter that orders the accesses to keys within the transaction, set at each access to this key. `changedAt`
+    /// and the three fields after it store its value, or 0 for never. `Transaction.stages` orders the writes by them.
     var access = 1
     private(set) var changedAt = 0
-    /// The accesses at which the key last gained a member, gave up data that may move to another key, and was deleted.
+    /// The values of `access` when the key last gained a member, gave up data that may move to another key, and was
+    /// deleted.
     private(set) var gainedAt = 0
     private(set) var handedOverAt = 0
     private(set) var removedAt = 0
@@ -180,7 +182,7 @@ package struct KeyState: Sendable {
         return isWhole && self.isChanged ? self.footprint : 0
     }
 
-    /// Identifies the value that was read. Every write gives the key a new stamp.
+    /// The dot of the value that was read, or nil if the key did not exist. Every write gives the key a new stamp.
     package var stamp: Dot? {
         self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot
     }
@@ -188,7 +190,7 @@ package struct KeyState: Sendable {
     /// The timestamp of the latest write that was read.
     package var date: HybridTime? { self.stored?.version.time }
 
-    /// The version that was read.
+    /// The `KeyVersion` that identifies what was read.
     package var version: KeyVersion { KeyVersion(stamp: self.stamp, context: self.context) }
 
     /// Whether the key was written since `earlier` was read. Deleted, hidden and uncommitted writes count too.

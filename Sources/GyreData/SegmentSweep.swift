@@ -13,7 +13,7 @@ final class SegmentSweep {
     /// The state that one sweep passes to the next.
     private struct Notes {
         var unnamed: Set<SegmentID> = []
-        /// The keys that had no TTL, each with the causal context that it had.
+        /// The causal context of each registered key that had no TTL when it was read.
         var lasting: [ObjectName: VersionVector] = [:]
     }
 
@@ -98,7 +98,7 @@ final class SegmentSweep {
             self.read(name) { done($0.map { self.note($0, in: family) } ?? false) }
         } then: {
             self.notes.unnamed.formUnion(family.unnamed)
-            // Read each segment's context. If a restore stores it again, a delete with this context spares it.
+            // Read each segment's context, so that the delete cannot remove a copy that a restore stores later.
             self.each(family.unnamed.intersection(self.last.unnamed).sorted { $0.name < $1.name }) { id, done in
                 self.read(id.name, headOnly: true) { key in
                     if let key { family.due.append((id, key.context)) }

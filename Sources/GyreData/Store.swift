@@ -13,7 +13,7 @@ package protocol Store: AnyObject {
     var instant: Instant { get }
     /// The cluster time, which decides when keys expire.
     var clusterTime: WallTime { get }
-    /// The time by which expired data may be removed from disk. It is zero while the time is not confirmed.
+    /// Data that expired before this time may be removed from disk. It is zero while the cluster time is not confirmed.
     var removalTime: WallTime { get }
     /// Whether the clocks disagree, so that commands which depend on the time must be refused.
     var isTimeDisputed: Bool { get }

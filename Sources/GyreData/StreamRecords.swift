@@ -134,8 +134,8 @@ extension ByteWriter {
     }
 }
 
-/// Missing bytes are read as zeros. Records have checksums, so a value can be too short only if a client has stored
-/// arbitrary bytes as a stream.
+/// These methods read missing bytes as zeros. Disk corruption is caught by checksums, so a value can be too short only
+/// if a client has stored arbitrary bytes as a stream.
 extension ByteReader {
     fileprivate mutating func number() -> UInt64 { (try? self.readVarint()) ?? 0 }
     fileprivate mutating func entryID() -> EntryID { EntryID(milliseconds: self.number(), sequence: self.number()) }

@@ -20,7 +20,7 @@ extension StreamState {
 
     /// Creates a group, or moves its cursor to any position.
     package mutating func set(_ group: GroupCursor) {
-        // Members of an earlier group with this name may remain if a claim was concurrent with its deletion.
+        // A deleted group of this name may have left members, if a claim was concurrent with the deletion.
         for part in self.group(group.name) == nil ? StreamKey.Part.allCases : [.late] {
             self.remove(self.places(StreamKey.prefix(part, of: group.name)))
         }

@@ -45,7 +45,7 @@ extension StreamState {
         }
         cursors.removeAll { $0.cursor.epoch < group.epoch }
         let start = cursors.map(\.cursor.start).min() ?? group.start
-        // The furthest cursor has passed the entries that all sides have seen, unless it started after another cursor.
+        // Only entries that some side has not seen can be late, unless the cursors have different starts.
         let doubtful = group.start == start ? news : entries
         group.start = start
         self.members.settle()

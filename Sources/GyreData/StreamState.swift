@@ -17,10 +17,10 @@ package struct StreamState: Sendable {
     /// Whether the header must be written. Every change to an entry or a cursor writes it, so that concurrent changes
     /// leave several headers.
     var needsHeader = false
-    /// Whether a blocked reader may now get another reply.
+    /// Whether the stream has changed in a way that must wake blocked readers.
     var concernsReaders = false
 
-    /// Reads a collection of the kind `stream`.
+    /// Creates a view of `members`, which must be a collection of the kind `stream`.
     package init(_ members: consuming Collection) {
         members.settle()
         let count = members.shownCount(at: 0)
@@ -30,7 +30,7 @@ package struct StreamState: Sendable {
             (headers.map(\.lastID) + [count > 0 ? EntryID(key: members[count - 1].key) : .zero]).max() ?? .zero
         header.maxDeletedID = headers.map(\.maxDeletedID).max() ?? .zero
         header.entriesAdded = max(headers.map(\.entriesAdded).max() ?? 0, UInt64(count))
-        // A node adds entries without a header until its disk has the format that supports headers.
+        // A stream may have no header, because nodes write none before `FormatVersion.streams`.
         self.isReconciled = headers.isEmpty || headers.count == 1 && headers[0].count == count
         (self.members, self.count) = (members, count)
         self.header = header
@@ -136,8 +136,8 @@ extension Collection {
         self.kind == .stream ? self.place(of: StreamKey.header) : self.isLong ? self.length : self.count(at: now)
     }
 
-    /// A copy for another key or a restore. The copy loses the dots of the members, so a stream first records the
-    /// entries that concurrent writes have added behind a group's cursor.
+    /// A copy of the collection for another key or a restore. The copy loses the dots that `reconcile` needs, so a
+    /// stream is reconciled first.
     package var copied: Collection {
         guard self.kind == .stream else { return self.anew }
         var members = self

@@ -44,7 +44,7 @@ package struct Transaction: Sendable {
     package var node = NodeID(rawValue: 0)
     /// The only source of randomness for commands.
     package var random: SeededRandom
-    /// Messages that are published after the commit.
+    /// Pub/sub messages that are published after the commit.
     package var messages: [(message: ByteBuffer, channel: ByteBuffer)] = []
     /// The notifications to send after the commit, or nil if notifications are not wanted.
     package private(set) var events: [KeyEvent]?
@@ -57,7 +57,7 @@ package struct Transaction: Sendable {
     package var isInScript = false
     /// Whether a list may exceed the size limit of a collection, because the commit can move elements into segments.
     package internal(set) var maySeal = false
-    /// Decide when list elements are moved into segments, and by which region.
+    /// `sealingRule` decides when list elements are moved into segments, and `sealingTable` which region moves them.
     package internal(set) var sealingRule = SealingRule()
     package internal(set) var sealingTable: SealingTable?
     var segments = SegmentsRead()
@@ -183,7 +183,7 @@ package struct Transaction: Sendable {
         return max(rewritten, self.growth.footprint)
     }
 
-    /// Notes a command that may add data. A full disk refuses the transaction then.
+    /// Notes a command that may add data, so that a full disk refuses the transaction.
     package mutating func noteAddition() { self.additions += 1 }
 
     /// Lets the writes use the reserve of a full disk, unless a command may have added data.

@@ -11,7 +11,7 @@ package struct ValuePage: Sendable {
     package let collection: Collection?
     /// The string, if the key has a single version and that is the journal of a string.
     package fileprivate(set) var string: PagedString?
-    /// The requested elements of a long list, or the first of them if they are large. Empty for any other value.
+    /// The requested elements of a long list, or fewer if a size limit was reached. Empty for any other value.
     package fileprivate(set) var elements: [ByteBuffer] = []
 }
 
@@ -34,7 +34,8 @@ extension Executor {
 private final class PageRead: RequestSender {
     /// A page of a long list ends after this many bytes of segments, because one element can have 16 MiB.
     private static let segmentBytesMax = 4 << 20
-    /// The limit on reads of the list. No lock is held, so a segment may be deleted after the list was read.
+    /// The maximum number of attempts. No lock is held, so a segment may be deleted after the list was read, and the
+    /// read then starts again.
     private static let attemptsMax = 3
 
     let takesLock = false
@@ -44,7 +45,7 @@ private final class PageRead: RequestSender {
     private let send: Executor.Ask
     private let reply: (Result<ValuePage, Failure>) -> Void
     private var attempts = 0
-    /// The latest response for the key itself. A `KeyState` does not keep the siblings apart.
+    /// The latest response for the key itself. It is kept because a `KeyState` does not have the individual siblings.
     private var response: ClientResponse?
 
     init(
@@ -89,7 +90,7 @@ private final class PageRead: RequestSender {
         self.append(parts[...], to: page, segmentBytes: 0)
     }
 
-    /// Adds the elements of `parts` to the page, for which `segmentBytes` have been read so far, and replies.
+    /// Adds the elements of `parts` to the page, and replies. `segmentBytes` is the size of the segments read so far.
     private func append(_ parts: ArraySlice<ListPart>, to page: ValuePage, segmentBytes: Int) {
         var parts = parts
         var page = page

@@ -25,7 +25,8 @@ package struct DiskConfirmation: Sendable {
 extension Membership {
     /// Keeps the lease number out of this node's record until `publishLease` is called.
     ///
-    /// Otherwise, a member that remembers nothing would learn the number from this node, and then confirm it.
+    /// Otherwise, a member that remembers no number would learn it from this node and report it back, which would
+    /// falsely confirm the disk.
     package mutating func withholdLease() {
         self.confirmation = DiskConfirmation(floor: self.me.leased ?? 0)
         self.me.note(leased: nil)

@@ -8,7 +8,7 @@ internal import GyreBase
 struct LocalHealth: Hashable, Sendable {
     /// The highest score. Zero disables the multiplier.
     let scoreMax: Int
-    /// From zero, healthy, to `scoreMax`.
+    /// The current score, from 0 (healthy) to `scoreMax`.
     private(set) var score = 0
 
     init(scoreMax: Int) { self.scoreMax = scoreMax }
@@ -36,8 +36,8 @@ enum SuspicionTime {
         return TimeSpan(nanoseconds: base.nanoseconds / 1_000 &* thousandths)
     }
 
-    /// The timeout after `confirmations` of the `wanted` confirmations. It falls from `least` × `factor` to `least`, in
-    /// decreasing steps. If `wanted` is zero, it is `least`.
+    /// The suspicion timeout once `confirmations` of the `wanted` confirmations have arrived. It falls from `least` ×
+    /// `factor` to `least`, in decreasing steps. If `wanted` is zero, it is `least`.
     static func after(_ confirmations: Int, of wanted: Int, least: TimeSpan, factor: Int) -> TimeSpan {
         let row = Self.shares[min(wanted, Self.shares.count - 1)]
         let share = row[min(confirmations, row.count - 1)]

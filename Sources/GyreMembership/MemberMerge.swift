@@ -1,6 +1,6 @@
-/// Merges two records of the same node. The *description* (the fields that the node writes itself) and the *opinion*
-/// (`incarnation` and `liveness`) each take their least upper bound, so the merge is commutative, associative and
-/// idempotent.
+/// Merges two records of the same node. The later *description* (the fields that the node writes itself) and the later
+/// *opinion* (`incarnation` and `liveness`) are chosen independently, each by a total order. The merge is therefore
+/// commutative, associative and idempotent.
 extension MemberRecord {
     /// Merges `self` and `other`, which must describe the same node.
     package func merged(with other: MemberRecord) -> MemberRecord {
@@ -28,7 +28,7 @@ extension MemberRecord {
             && (self.labels == other.labels || self.describingLabels == other.describingLabels)
     }
 
-    /// Whether both records have the same version and description, so that a change need not be persisted.
+    /// Whether both records have the same version and description. Replacing one by the other then needs no disk write.
     func isKeptLike(_ other: MemberRecord) -> Bool {
         self.recordVersion == other.recordVersion && self.describesTheSame(as: other)
     }

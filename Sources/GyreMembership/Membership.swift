@@ -27,13 +27,13 @@ package struct Membership: Sendable {
     /// The maximum number of pings in flight on behalf of other members.
     package static let relaysMax = 256
 
-    /// This node's own record; its liveness is always `alive`.
+    /// This node's own `MemberRecord`. Its liveness is always `alive`.
     package internal(set) var me: MemberRecord
     /// Incremented when a member starts or stops owning partitions, or when an owner's weight or zone changes.
     ///
     /// The counter is local to this node. Two nodes compare their rings by `Ring.hash`.
     package internal(set) var ringVersion: UInt64 = 1
-    /// The number of received records that were rejected for exceeding a limit.
+    /// The number of received member records that were rejected for exceeding a limit.
     package internal(set) var recordsRefused: UInt64 = 0
 
     let options: MembershipOptions
@@ -51,7 +51,7 @@ package struct Membership: Sendable {
     var probeOrder: [NodeID] = []
     var sequence: UInt64 = 0
     var myNewsLeft = 0
-    /// The number of peers with `newsLeft` above zero. `suspectCount` is the number of suspects.
+    /// The number of peers whose record is still being gossiped (`newsLeft` > 0). `suspectCount` counts suspects.
     var freshCount = 0
     var suspectCount = 0
     /// The number of removed peers. Their records are kept, but they are neither probed nor waited for.
@@ -65,12 +65,12 @@ package struct Membership: Sendable {
     var leaseCeiling: UInt64 = 0
     /// The startup check that the disk was not restored from a copy, or nil if the check is not running.
     package internal(set) var confirmation: DiskConfirmation?
-    /// Whether a peer has sent its state since this node started.
+    /// Whether any peer has sent its full state (all its member records) since this node started.
     package internal(set) var hasMet = false
     /// The earliest time for the next dial of another address that claims this node's ID.
     var claimDialAt = Instant.start
-    /// The number of received records that superseded this node's record with a different address. An earlier
-    /// incarnation can explain a few of them.
+    /// How often a received record of this node had a different address and had to be superseded. An earlier
+    /// incarnation can explain a few such records. More suggest another process with the same ID.
     var foreignClaims = 0
 
     let startedAt: Instant
@@ -121,7 +121,7 @@ package struct Membership: Sendable {
             } else {
                 // The timer of a suspicion does not survive a restart.
                 if valid.liveness == .suspect { valid.liveness = .alive }
-                // Stored lease numbers of peers prove nothing, because all disks may have been restored from copies.
+                // Forget the peer's stored lease number, because this disk may be a restored copy too.
                 valid.note(leased: nil)
                 var peer = Peer(record: valid)
                 if valid.liveness == .dead { peer.deadSince = now }

@@ -4,7 +4,7 @@ package enum MembershipError: Error, Hashable, Sendable {
     case zeroNode
     /// A name that is empty, longer than `bytesMax`, or has a byte other than `A–Z a–z 0–9 . _ -`.
     case invalidName(String, bytesMax: Int)
-    /// A host that is empty, longer than `bytesMax`, or not written as a host.
+    /// A host that is empty, longer than `bytesMax`, or has a character that no host name or IP address can contain.
     case invalidHost(String, bytesMax: Int)
     /// Port zero, which cannot be dialled.
     case zeroPort
@@ -20,7 +20,7 @@ package enum MembershipError: Error, Hashable, Sendable {
     case unsortedLabels
     /// More members than a cluster may have.
     case tooManyMembers(count: Int, countMax: Int)
-    /// An option outside its range; spans are in milliseconds.
+    /// An option outside its range. Durations are given in milliseconds.
     case invalidOption(Field, value: Int64, least: Int64, most: Int64)
 
     /// Which field or option was refused.
@@ -33,7 +33,7 @@ package enum MembershipError: Error, Hashable, Sendable {
 }
 
 extension MembershipError: CustomStringConvertible {
-    /// The rejected value and its limit.
+    /// An error message that states the rejected value and its limit.
     package var description: String {
         switch self {
         case .zeroNode: "a node ID must not be zero"

@@ -6,10 +6,10 @@ extension MemberRecord {
     private static let diskFormatLabel = "disk"
     private static let holdFormatLabel = "hold-format"
 
-    /// The newest version that the node's program reads.
+    /// The newest format that the node's program can read.
     package var format: FormatVersion { self.version(Self.formatLabel) ?? .unversioned }
 
-    /// The version that a program must read to open the node's data directory.
+    /// The format that a program must support to open the node's data directory.
     package var diskFormat: FormatVersion { self.version(Self.diskFormatLabel) ?? .first }
 
     /// Whether the node's operator keeps the cluster from adopting a newer format, so that a rollback stays possible.
@@ -40,7 +40,8 @@ extension Membership {
     /// Whether the program of every member reads `format`.
     package func allMembersRead(_ format: FormatVersion) -> Bool { self.allMembers { $0.format >= format } }
 
-    /// Whether no member can go back to a program that does not read `format`.
+    /// Whether the cluster may rely on `format`: all members read it, and have recorded it in their data directories so
+    /// that they cannot be downgraded.
     ///
     /// For a format that leaves nothing on disk, it is enough that all members read it.
     package func allMembersHaveAdopted(_ format: FormatVersion) -> Bool {
@@ -50,7 +51,7 @@ extension Membership {
     /// Whether this node may be the first to adopt `format`: all members read it and are up, and none has `holdsFormat`
     /// set.
     ///
-    /// A member that is down may be in the middle of a rollback.
+    /// All members must be up because one that is down may be in the middle of a downgrade.
     package func mayLeadAdoption(of format: FormatVersion) -> Bool {
         self.allMembers { $0.liveness != .dead && !$0.holdsFormat && $0.format >= format }
     }

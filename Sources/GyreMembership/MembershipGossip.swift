@@ -16,7 +16,7 @@ extension Membership {
             } else if let index = self.index(of: valid.node) {
                 let known = self.peers[index].record
                 var merged = known.merged(with: valid)
-                // A new description must not lower the remembered lease number, which is the evidence of a rollback.
+                // Keep the highest lease number seen for this peer, which is needed to detect a rollback of its disk.
                 if valid.labels != known.labels, valid.address == known.address {
                     let highest = max(known.leased ?? 0, valid.leased ?? 0)
                     if highest > merged.leased ?? 0 { merged.note(leased: highest) }
@@ -80,7 +80,8 @@ extension Membership {
         self.refute(record)
     }
 
-    /// Restores the state of an earlier incarnation, and raises the counters so that this one supersedes it.
+    /// Restores this node's state from the record of an earlier incarnation, and raises `incarnation` and
+    /// `recordVersion` so that the new record supersedes it.
     mutating func succeedIncarnation(_ earlier: MemberRecord) {
         self.me.incarnation = max(self.me.incarnation, Membership.raised(earlier.incarnation))
         if self.me.state == .joining || earlier.state == .removed { self.me.state = earlier.state }

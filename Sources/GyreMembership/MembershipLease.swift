@@ -14,7 +14,7 @@ extension MemberRecord {
         self.labels.first { $0.name == MemberRecord.leaseLabel }.flatMap { UInt64($0.value, radix: 16) }
     }
 
-    /// All labels except the lease number. They are part of the node's description.
+    /// All labels except the lease number, which can change without a new `recordVersion`.
     var describingLabels: [MemberLabel] { self.labels.filter { $0.name != MemberRecord.leaseLabel } }
 
     /// Replaces the lease number. Nil removes it.

@@ -59,7 +59,7 @@ package enum MembershipEffect: Hashable, Sendable {
     /// Record this format in the data directory, so that older programs refuse to open it. This must finish before any
     /// later effect is performed.
     case keepFormat(FormatVersion)
-    /// Another process seems to use this node's ID, or this node is reachable at an address that it does not know.
+    /// Another process seems to use this node's ID, or the address is an unknown alias of this node's own address.
     case duplicateIdentity(PeerAddress)
     /// A peer remembers a higher lease number than this node has, so the disk was restored from a copy.
     case diskIsBehind

@@ -155,7 +155,7 @@ extension Membership {
     mutating func noteAck(_ sequence: UInt64, at now: Instant, into effects: inout [MembershipEffect]) {
         if let probe = self.probes.first(where: { $0.sequence == sequence }) {
             self.probes.removeAll { $0.sequence == sequence }
-            // A small cluster answers many probes per period. Lower the score only once for all of them.
+            // In a small cluster many probes are answered per period. Lower the health score only once per period.
             if now >= self.healthEasesAt {
                 self.healthEasesAt = now.advanced(by: self.options.probeInterval)
                 self.localHealth.note(-1)

@@ -23,7 +23,7 @@ extension Membership {
     /// The addresses of the seeds that still need dialling. Seeds whose node is connected, at any address, are omitted.
     package var seedAddresses: [PeerAddress] { self.seeds.filter { !self.isConnected($0) }.map(\.address) }
 
-    /// Every known record, removed members and this node included, sorted by node.
+    /// The records of all known members, including this node and removed members, sorted by node ID.
     package var members: [MemberRecord] {
         var all: [MemberRecord] = []
         all.reserveCapacity(self.peers.count + 1)

@@ -3,13 +3,13 @@ package import GyreBase
 /// The seeds that must be among a cluster's founders, so that nodes with the same seed list cannot found two clusters
 /// (docs/internals/ring.md).
 package enum SeedRule: Hashable, Sendable {
-    /// More than half of the seeds, counting this node as one, and at least `foundersMin` nodes in all.
+    /// More than half of the seeds, where this node counts as a seed, and at least `foundersMin` founders in total.
     case majority(foundersMin: Int)
     /// The first seed of the list.
     case first
 }
 
-/// The seeds of a node that has no cluster yet.
+/// Manages the seeds, and decides whether enough of them have answered to found a cluster.
 extension Membership {
     /// Whether `address` is one of the seeds.
     package func isSeed(_ address: PeerAddress) -> Bool { self.seeds.contains { $0.address == address } }
@@ -28,7 +28,7 @@ extension Membership {
         }
     }
 
-    /// The seeds that count for `options.seedRule` and are not among `nodes`, sorted.
+    /// The sorted addresses of the seeds to which `options.seedRule` applies and whose node is not in `nodes`.
     package func missingSeeds(among nodes: [NodeID]) -> [PeerAddress] {
         self.seeds.filter { seed in
             if self.options.seedRule == .first, seed.address != self.firstSeed { return false }

@@ -14,7 +14,8 @@ extension Membership {
         self.noteAccuser(index, self.me.node, at: now)
     }
 
-    /// Merges received accusations. An accusation also marks its node as suspect, so it may arrive before the record.
+    /// Merges received accusations. An accusation itself marks the accused node as suspect, because it may arrive
+    /// before the member record that says so.
     mutating func absorb(_ accusations: [Accusation], at now: Instant, into effects: inout [MembershipEffect]) {
         for accusation in accusations.prefix(MembershipOptions.accusationsMax) where accusation.isValid {
             if accusation.node == self.me.node {
@@ -69,7 +70,7 @@ extension Membership {
         self.peers[index].accusers = []
         self.peers[index].accusationsLeft = 0
         self.peers[index].deadAt = now.advanced(by: self.suspicionTime(index))
-        // In a large cluster only the accusers ping a suspect. Otherwise every member would.
+        // In a large cluster only the accusers ping a suspect, so that it is not pinged by every member.
         self.peers[index].pingAt = self.options.isLifeguardOn && self.isSmall ? now : .distantFuture
     }
 
@@ -79,8 +80,8 @@ extension Membership {
         guard self.options.isLifeguardOn else { return least }
         var present = 0
         for peer in self.peers where peer.record.liveness != .dead && peer.record.state != .removed { present += 1 }
-        // Any member but the suspect and the first accuser can confirm. If there are too few, do not wait for them.
-        // Otherwise a small cluster would detect a failure later than a large one.
+        // Any member but the suspect and the first accuser can confirm. With too few such members, require no
+        // confirmation. Otherwise a small cluster would detect a failure later than a large one.
         let others = present - 1
         let wanted = others < MembershipOptions.confirmationsMax ? 0 : MembershipOptions.confirmationsMax
         let confirmations = max(0, self.peers[index].accusers.count - 1)

@@ -61,7 +61,7 @@ struct Seed: Sendable {
     var dial = Backoff()
 }
 
-/// A connection to a node whose record has not come yet.
+/// A connection to a node whose `MemberRecord` has not been received yet.
 struct Stranger: Sendable {
     /// The ID that the node gave in the handshake.
     let node: NodeID

@@ -7,7 +7,8 @@ import GyreBase
 struct CopyProgress: Sendable {
     /// All tokens of the partition.
     let tokens: ClosedRange<Token>
-    /// The inner nodes that differed before the copy. They are compared if the copy changes nothing.
+    /// A bit mask of the inner nodes that differed before the copy. Their leaves are compared if the copy changes
+    /// nothing.
     let mask: UInt32
     /// The last name received.
     var last: ObjectName?

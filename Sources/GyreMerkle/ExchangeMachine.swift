@@ -27,8 +27,8 @@ package struct ExchangeMachine: Sendable {
         /// List `own` in the local store and call `onLocalKeys`. Ask the peer to list `peer` and call `onPeerKeys`. At
         /// least one of the two is not nil.
         case list(own: Listing?, peer: Listing?)
-        /// Fetch `pull`, send `push`, do both for `reconcile`, and then call `onSettled`. At least one list is not
-        /// empty.
+        /// Fetch the objects in `pull` from the peer, send it those in `push`, and do both for those in `reconcile`.
+        /// Then call `onSettled`. At least one list is not empty.
         case settle(pull: [ObjectName], push: [ObjectName], reconcile: [ObjectName])
         /// Ask the peer for a page of objects with their records, and pass it to `onCopy`.
         case copy(Listing)
@@ -113,9 +113,9 @@ package struct ExchangeMachine: Sendable {
     private var local = Side()
     private var peer = Side()
 
-    /// Creates an exchange that lists at most `pagesMax` pages of `pageMax` entries. It copies the partition if at most
-    /// `copyLeavesMax` local leaves are non-empty. Pass nil for an exchange that only counts, only sends, or covers a
-    /// subset of the objects.
+    /// Creates an exchange that lists at most `pagesMax` pages of `pageMax` entries. It copies the whole partition from
+    /// the peer if at most `copyLeavesMax` local leaves are non-empty. Pass nil to disable copying, for an exchange
+    /// that only counts differences, only sends, or covers a subset of the objects.
     package init(
         shape: MerkleShape, partition: Int, copyLeavesMax: Int? = nil, pageMax: Int = Self.pageMaxDefault,
         pagesMax: Int = Self.pagesMaxDefault

@@ -15,13 +15,13 @@ enum MerkleCheckpoint {
     private static let pairBytes = 10
     private static let countBytes = 2
     private static let denseBytes = 8 * MerkleShape.leavesPerPartition
-    /// With more leaves than this the dense form is shorter.
+    /// With more nonzero leaves than this, the dense form is shorter than the sparse form.
     private static let sparseLeavesMax = (Self.denseBytes - Self.countBytes) / Self.pairBytes
 
     /// The longest checkpoint, in bytes.
     static let bytesMax = Self.headBytes + Self.denseBytes + Self.checksumBytes
 
-    // On disk; never renumber.
+    // The raw values are stored on disk. Never renumber them.
     private enum Form: UInt8 {
         case sparse = 0x00
         case dense = 0x01

@@ -6,7 +6,7 @@ package enum MerkleError: Error, Equatable, Sendable {
     case invalidPartitionCount(Int, allowed: ClosedRange<Int>)
     /// A scan arrived for a partition that is not being built, or a leaf is rebuilt that was never built.
     case notBuilt(partition: Int)
-    /// A scan does not begin at the first leaf that is missing, is empty, or runs past the last leaf.
+    /// The scanned range of leaves is empty, does not begin at the first unscanned leaf, or runs past the last leaf.
     case wrongLeaves(Range<Int>, next: Int)
     /// A scan reported an object outside the scanned leaves.
     case outsideLeaves(Token)
@@ -50,7 +50,7 @@ package struct MerkleShape: Hashable, Sendable {
         Int(truncatingIfNeeded: (token.rawValue << UInt64(self.partitionBits)) >> UInt64(64 - Self.leafBits))
     }
 
-    /// The tokens of `leaves`, a run of at least one leaf of `partition`; both ends included.
+    /// The closed range of tokens that `leaves` of `partition` cover. `leaves` must not be empty.
     package func tokens(
         of partition: Int, leaves: Range<Int> = 0..<MerkleShape.leavesPerPartition
     ) -> ClosedRange<Token> {
@@ -82,7 +82,7 @@ package struct MerkleSalt: Hashable, Sendable {
     /// The salt of the cluster called `cluster`.
     package init(cluster: String) { self.rawValue = StableHash.xxh3(cluster, seed: Self.nameSeed) }
 
-    /// A hash of the salt; a checkpoint carries it, so that it is refused in another cluster.
+    /// A hash of the salt. It is stored in checkpoints, so that a checkpoint from another cluster is rejected.
     package var fingerprint: UInt64 { StableHash.xxh3(self.rawValue, seed: Self.fingerprintSeed) }
 
     /// The value that an object with this token and digest adds to its leaf.

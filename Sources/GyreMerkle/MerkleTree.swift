@@ -22,7 +22,7 @@ package struct MerkleTree: Equatable, Sendable {
     /// The tree of an empty partition: all words are 0.
     package init() { self.words = [UInt64](repeating: 0, count: Self.wordCount) }
 
-    /// The tree with these `leaves`, exactly 1,024.
+    /// Builds a tree from the sums of its leaves, of which there must be exactly 1,024.
     package init(leaves: [UInt64]) {
         precondition(leaves.count == MerkleShape.leavesPerPartition, "\(leaves.count) leaves")
         self.init()

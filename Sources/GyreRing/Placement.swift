@@ -14,7 +14,7 @@ struct Placement {
     /// The owners as indexes into the members: `ownersPerPartition` for each partition, in order of preference.
     private(set) var owners: [Int] = []
 
-    /// A partition that a node has accepted. A full node first rejects the claim that sorts last.
+    /// A partition that a node has accepted. When the node is full, it gives up the claim that sorts last.
     private struct Claim: Comparable {
         let rank: Int
         let distance: UInt64
@@ -33,12 +33,12 @@ struct Placement {
     private let caps: [Int]
     private let walkLength: Int
     private let walk: (nodes: [Int], distances: [UInt64])
-    /// For each node a heap of claims, greatest first.
+    /// For each node, a max-heap of its claims. The root is the claim that it gives up first.
     private var claims: [[Claim]]
     /// For each partition, the positions of its owners on its walk, in ascending order.
     private var assignedRanks: [[Int]]
 
-    /// - Parameter members: sorted by node; not empty.
+    /// - Parameter members: sorted by `RingMember.place`; not empty.
     init(members: [RingMember], options: RingOptions) {
         let names = Set(members.map(\.zone)).sorted()
         let zones = members.map { member in names.firstIndex(of: member.zone) ?? 0 }

@@ -12,7 +12,7 @@ package struct Ring: Sendable, Equatable {
     package let options: RingOptions
     /// The XXH3 hash of the placement. Two nodes compare it to check that they agree on all owners.
     package let hash: UInt64
-    /// min(N, members).
+    /// The number of owners of each partition: N, or the number of members if that is smaller.
     package let ownersPerPartition: Int
     private let flat: [NodeID]
     private let shift: UInt64
@@ -40,7 +40,7 @@ package struct Ring: Sendable, Equatable {
         self.hash = words.withUnsafeBytes { StableHash.xxh3($0) }
     }
 
-    /// The partition that `token` lies in: its top bits.
+    /// The partition that contains `token`. Its index is the token's top bits.
     package func partition(of token: Token) -> PartitionID {
         PartitionID(index: Int(truncatingIfNeeded: token.rawValue >> self.shift))
     }

@@ -73,7 +73,7 @@ package enum RingError: Error, Hashable, Sendable {
     case invalidReplicas(Int, allowed: ClosedRange<Int>)
     /// A weight outside 1 to `weightMax`.
     case invalidWeight(Int, node: NodeID, weightMax: Int)
-    /// Two members have the same node ID or the same place.
+    /// Two members have the same `node` or the same `place`.
     case duplicateMember(NodeID)
     /// More members than a ring may have.
     case tooManyMembers(Int, countMax: Int)

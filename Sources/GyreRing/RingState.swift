@@ -43,14 +43,14 @@ package struct RingState: Hashable, Sendable {
     package private(set) var next: [RingMember]?
     /// The stages that nodes have reported for `next`, sorted by node.
     package private(set) var marks: [RingMark]
-    /// The N of `base`, or nil if no change of N has ever been proposed. While it is nil, N comes from the node's
-    /// settings, and the handshake ensures that all nodes use the same value.
+    /// The number of replicas (N) in `base`, or nil if no change of N has ever been proposed. While it is nil, N comes
+    /// from the node's settings, and the handshake ensures that all nodes use the same value.
     package private(set) var replicas: Int?
-    /// The N of `next`, if it differs from `replicas`.
+    /// The number of replicas in `next`, or nil if it does not change.
     package private(set) var nextReplicas: Int?
     /// The ID of the cluster. Nil until a change that proposed one is committed; it never changes after that.
     package private(set) var clusterID: ClusterID?
-    /// The ID that `next` gives to a cluster that has none.
+    /// The proposed cluster ID. It takes effect with `next`, and is set only if the cluster has no ID yet.
     package private(set) var nextClusterID: ClusterID?
 
     /// Creates the state of a cluster that is still forming.
@@ -93,7 +93,7 @@ package struct RingState: Hashable, Sendable {
     /// The committed cluster ID, or else the proposed cluster ID.
     package var anyClusterID: ClusterID? { self.clusterID ?? self.nextClusterID }
 
-    /// The options for the rings of `base` and `next`. N is `setting` unless the state records it.
+    /// The options for the rings of `base` and `next`. N is `replicas`, or the configured `setting` if that is nil.
     package func options(partitionCount: Int, setting: Int) throws(RingError) -> (base: RingOptions, next: RingOptions)
     {
         let replicas = self.replicas ?? setting
@@ -105,7 +105,7 @@ package struct RingState: Hashable, Sendable {
 
     // MARK: - Changes
 
-    /// Records `setting` as N, unless the state already records N or the cluster is still forming.
+    /// Sets `replicas` to the configured `setting`, unless it is already set or the cluster is still forming.
     package mutating func keep(replicas setting: Int) {
         if self.version > 0, self.replicas == nil { self.replicas = setting }
     }

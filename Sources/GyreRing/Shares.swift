@@ -7,11 +7,12 @@
 struct Shares {
     /// The share of each node, in partition replicas.
     private(set) var places: [Double]
-    /// The maximum load of each node: 1.05 times its share, rounded up if the result stays within 1.06 times.
+    /// The maximum number of partition replicas of each node: 1.05 times its share. It is rounded up unless that
+    /// exceeds 1.06 times the share.
     ///
-    /// From 30 nodes down to 10, the factor tightens to 1.005. Capping a few nodes tightly also keeps any one of them
-    /// from being underloaded, and moves little data in a small cluster. The factor is also tighter for a node with
-    /// more than the mean share, because its load naturally varies less.
+    /// As the cluster shrinks from 30 nodes to 10, the factor falls from 1.05 to 1.005. In a small cluster, tight caps
+    /// move little data and also keep any node from being underloaded. The factor is also lower for a node with more
+    /// than the mean share, because its load naturally varies less.
     let caps: [Int]
 
     init(weights: [Int], zones: [Int], zoneCount: Int, partitionCount: Int, replicas: Int) {

@@ -28,8 +28,8 @@ package struct Collection: Equatable, Sendable {
     private var tree = RankedTree<Member>()
     /// The writes that this collection has seen. Their members are either present or were removed.
     private(set) var seen = VersionVector()
-    /// Further seen writes, sorted. They are listed individually because earlier writes of the same nodes may be in a
-    /// sibling that this collection has not seen.
+    /// Seen writes in addition to `seen`, sorted. Adding them to that vector would also cover earlier writes of the
+    /// same nodes, which may be in a sibling that this collection has not seen.
     private(set) var dots: [Dot] = []
     /// The number of changes since the collection was read.
     package private(set) var changeCount = 0
@@ -38,8 +38,8 @@ package struct Collection: Equatable, Sendable {
     /// The members put or removed (nil) since the collection was read from a journal. The dictionary is nil if the
     /// collection must be written whole.
     private(set) var changes: [ByteBuffer: Member?]?
-    /// The keys in `changes` that are not applied to `tree` and its indexes yet. These trees are shared with the
-    /// collection that was read, so each update would copy a path.
+    /// The keys in `changes` that are not applied to `tree` and its indexes yet. Updates are deferred because the trees
+    /// are shared with the collection that was read, so each update would copy the nodes from the root to a leaf.
     private var unsettled: [ByteBuffer] = []
     /// Whether a change in `unsettled` adds or removes a member, which makes the ranks in `tree` stale.
     private var isShifted = false
@@ -159,7 +159,7 @@ package struct Collection: Equatable, Sendable {
         (self.isShifted ? self.members : self.tree).rank(near: key.outline) { Self.order($0, key) < 0 }
     }
 
-    /// A sorted set in the order of its scores.
+    /// The members of a sorted set, ordered by score.
     package var ranking: Ranking { self.settled.ranks ?? Ranking(self.members) }
 
     /// Returns the members in hash order. The index is maintained from now on.
@@ -178,7 +178,7 @@ package struct Collection: Equatable, Sendable {
         self.member(key).flatMap { $0.isLive(at: now) ? $0.value : nil }
     }
 
-    /// Whether a member is a number, which means that it has been incremented.
+    /// Whether the member is stored as a counter, which is the case once it has been incremented.
     package func isNumber(_ key: ByteBuffer) -> Bool {
         if case .count = self.member(key)?.content { true } else { false }
     }
@@ -364,7 +364,7 @@ package struct Collection: Equatable, Sendable {
         (self.bytes, self.ending, self.hadNumber, self.sums) = (bytes, ending, hasNumber, sums)
     }
 
-    /// Replays a write that had seen this whole collection. `dot` is nil for the write in progress.
+    /// Applies the changes of a write that had seen this whole collection. `dot` is nil for the write in progress.
     mutating func apply(_ members: [Member], removed: [ByteBuffer], seen: VersionVector, by dot: Dot?) {
         for member in members { self.set(member.key, to: member) }
         for key in removed { self.set(key, to: nil) }

@@ -103,7 +103,7 @@ extension Collection {
         let removed: [ByteBuffer]
         /// The writes that the entry's writer had seen.
         let seen: VersionVector
-        /// The hidden numbers of these members and keys, if the entry lists them.
+        /// The `HiddenNumbers` of the members that were put or removed, if the entry includes them.
         let hidden: HiddenNumbers
     }
 
@@ -129,7 +129,7 @@ extension Collection {
         return try VersionVector(decoding: &reader)
     }
 
-    /// Reads the hidden numbers with which an entry may begin.
+    /// Reads the `HiddenNumbers` at the start of an entry. The result is empty if the entry has none.
     private static func hiddenNumbers(of entry: JournalEntry, _ reader: inout ByteReader) throws(DecodeError)
         -> HiddenNumbers
     {
@@ -235,7 +235,8 @@ extension Collection {
     /// The changed members, encoded as in `encoded`, followed by the removed keys. Nil if changes are not tracked.
     var encodedChanges: ByteBuffer? { self.encodedChanges(copying: [], removing: []) }
 
-    /// Like `encodedChanges`, but adds the unchanged members `copies`, which keep their origins, and removes `expired`.
+    /// Like `encodedChanges`, but also includes the unchanged members `copies` with their original origins, and lists
+    /// the keys `expired` as removed.
     func encodedChanges(copying copies: [Member], removing expired: [ByteBuffer]) -> ByteBuffer? {
         guard let changes = self.changes else { return nil }
         var members: [Member] = []

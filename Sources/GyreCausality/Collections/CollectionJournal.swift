@@ -20,7 +20,7 @@ package struct CollectionJournal: Sendable {
     /// The length of the journal when it was last seen to drop old entries.
     private(set) var trimmedAt = 0
 
-    /// The bytes of the entries that are stored.
+    /// The total size of the stored entries, in bytes.
     package var bytes: Int { self.mark.length - self.start.length }
 
     /// Decodes a whole journal. Returns nil if the version is not the journal of a collection.
@@ -95,8 +95,8 @@ package struct CollectionJournal: Sendable {
 }
 
 extension Siblings {
-    /// Converts each journal to the whole value that its last writer would have stored, without hidden numbers. This is
-    /// for readers that do not support journals.
+    /// Converts each journal to the whole value that its last writer would have stored, without `HiddenNumbers`. This
+    /// is for readers that do not support journals.
     package func withoutJournals() -> Siblings {
         let versions = self.versions.map { version in
             guard version.journal != nil else { return version }

@@ -19,7 +19,7 @@ package struct CollectionLimits: Hashable, Sendable {
         self.bytesMax = bytesMax
     }
 
-    /// The limits for a bucket that allows no large collections. It may still have some from an earlier time.
+    /// These limits for a bucket that does not allow large collections. Such a bucket may still contain older ones.
     package var withoutLarge: CollectionLimits {
         var limits = self
         limits.bytesMax = Collection.bytesMax
@@ -27,7 +27,7 @@ package struct CollectionLimits: Hashable, Sendable {
         return limits
     }
 
-    /// The size that a collection of this kind may reach. A list continues in segments instead.
+    /// The maximum size of a collection of this kind. A list can grow further by moving elements into segments.
     package func bytesMax(of kind: Collection.Kind?) -> Int { kind == .list ? Collection.bytesMax : self.bytesMax }
 
     /// Consumer groups may fill a stream up to this size, so that a full stream can still be consumed.

@@ -13,8 +13,8 @@ extension Collection {
         return value.readableBytes + 13 * count
     }
 
-    /// Calls `body` with values that have the same effect as `value` when they are applied in order. Each has about
-    /// `pieceBytes`, and the removed keys are in the last one. Hidden numbers are left out.
+    /// Splits `value` into pieces of about `pieceBytes`, and calls `body` with each. Applying the pieces in order has
+    /// the same effect as applying `value`. The removed keys are in the last piece. `HiddenNumbers` are left out.
     static func forEachPiece(of value: ByteBuffer, pieceBytes: Int, _ body: (ByteBuffer) -> Void) throws(DecodeError) {
         var reader = ByteReader(value)
         let (head, count) = try Self.readHead(&reader)

@@ -10,7 +10,7 @@ struct HiddenNumbers: Sendable {
     struct Number: Keyed {
         let outline: UInt128
         let key: ByteBuffer
-        /// When the number was last written. The oldest numbers are discarded first.
+        /// When the removed member was last written. The oldest tallies are discarded first.
         var time: HybridTime
         /// A `Counter`. It stays encoded because most tallies are only copied.
         var tally: ByteBuffer
@@ -40,12 +40,12 @@ struct HiddenNumbers: Sendable {
         return (place, place < self.tree.count && self.tree[place].key == key ? self.tree[place] : nil)
     }
 
-    /// The numbers under these keys, which are sorted and unique.
+    /// A copy with only the tallies of `keys`, which must be sorted and unique.
     func restricted(to keys: [ByteBuffer]) -> HiddenNumbers {
         self.bytes == 0 ? HiddenNumbers() : HiddenNumbers(sorted: keys.compactMap { self.find($0).number })
     }
 
-    /// The keys for which only one side has a number, or for which the tallies differ.
+    /// The keys for which only one side has a tally, or for which the tallies differ.
     func keys(differingFrom other: HiddenNumbers) -> [ByteBuffer] {
         self.tree.keys(differingFrom: other.tree, precedes: { $0.precedes($1) }, areSame: { $0.tally == $1.tally })
     }
@@ -65,7 +65,7 @@ struct HiddenNumbers: Sendable {
         self.tree.replace(at: place, with: known)
     }
 
-    /// Takes time proportional to the smaller of the two sets.
+    /// Merges the tallies of `other` into these. Takes time proportional to the smaller of the two sets.
     mutating func join(_ other: HiddenNumbers) {
         var other = other
         if other.bytes > self.bytes { swap(&self, &other) }
@@ -119,9 +119,9 @@ extension Collection.Member {
 }
 
 extension Collection {
-    /// The first byte of a collection that begins with its hidden numbers.
+    /// The first byte of an encoded collection that is preceded by its `HiddenNumbers`.
     static let formWithHidden: UInt8 = 2
-    /// The limit on hidden numbers is this count or the number of members, whichever is greater.
+    /// A collection stores at most this many `HiddenNumbers` tallies, or one per member if that is more.
     private static let hiddenLeast = 1_024
 
     package var hasHidden: Bool { self.hidden.bytes > 0 }
@@ -129,7 +129,7 @@ extension Collection {
     /// Whether the write in progress puts a member.
     var hasNewMembers: Bool { !self.members.forEach(0..<self.count(at: 0)) { $0.origin != nil } }
 
-    /// Like `encoded`, but preceded by the hidden numbers. Used in buckets with `conflicts=lww`.
+    /// Like `encoded`, but preceded by the `HiddenNumbers`. Used in buckets with `conflicts=lww`.
     package var encodedWithHidden: ByteBuffer {
         guard self.hasHidden else { return self.encoded }
         var writer = ByteWriter(capacity: 96 + self.bytes + self.hidden.bytes)
@@ -141,7 +141,7 @@ extension Collection {
         return writer.finish()
     }
 
-    /// As `encodedChanges`, preceded by the hidden numbers of the changed keys if they have any.
+    /// Like `encodedChanges`, but preceded by the `HiddenNumbers` of the changed keys, if there are any.
     var encodedChangesWithHidden: ByteBuffer? {
         guard let changes = self.encodedChanges, let keys = self.changes?.keys else { return nil }
         let numbers = self.hidden.restricted(to: keys.sorted { Self.order($0, $1) < 0 })
@@ -153,8 +153,8 @@ extension Collection {
         return writer.finish()
     }
 
-    /// Inherits the hidden numbers of `old`, which this collection replaces, and hides the numbers of `old` that are
-    /// not carried forward.
+    /// Inherits the `HiddenNumbers` of `old`, which this collection replaces. Also adds to them the increments in `old`
+    /// that this collection no longer has.
     package mutating func hideNumbers(of old: Collection) {
         self.hidden.join(old.hidden)
         self.hideMembers(of: old)
@@ -171,8 +171,8 @@ extension Collection {
         self.hidden.join(HiddenNumbers(sorted: numbers))
     }
 
-    /// For each number that the write in progress increments, merges in its increments from `other`. If `author` is
-    /// given, only that coordinator's increments are merged. Returns false if there was no such number.
+    /// For each member that the write in progress increments, merges in its increments from `other`. If `author` is
+    /// given, only that coordinator's increments are merged. Returns false if there was no such member.
     mutating func joinNumbers(of other: Collection, addedBy author: NodeID?) -> Bool {
         var isChanged = false
         for var member in self.members[0..<self.count(at: 0)] where member.origin == nil {

@@ -7,7 +7,7 @@ struct JournalEntries: Sendable {
     private struct Run: Keyed {
         let bytes: ByteBuffer
 
-        // Runs are found only by their rank.
+        // A constant, because runs are looked up only by rank, never by key.
         var key: Int { 0 }
         var outline: UInt128 { 0 }
     }
@@ -62,7 +62,7 @@ extension CollectionJournal {
         var start: JournalMark
         var copied: [Collection.Member] = []
         var copiedBytes = 0
-        /// The fields that are removed instead of being copied.
+        /// The keys of expired members, which are removed instead of being copied.
         var expired: [ByteBuffer] = []
     }
 
@@ -106,7 +106,7 @@ extension CollectionJournal {
         var step = Step(start: self.start)
         guard bytes > 0 else { return step }
         var isTooMuch = false
-        // A key can occur twice with the same origin only in a damaged journal, but an entry must not repeat it.
+        // The keys handled so far. A damaged journal can repeat a member, but the new entry must not.
         var taken: Set<ByteBuffer> = []
         self.entries.visit { entry, encoded in
             isTooMuch = step.start.length - self.start.length + encoded.readableBytes > workBytesMax

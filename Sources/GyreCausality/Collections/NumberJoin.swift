@@ -4,7 +4,7 @@ import NIOCore
 /// Joins the fields and scores that were incremented (docs/internals/causality.md#writing). A *base* is a value that
 /// was set, and to which increments are added.
 extension Collection {
-    /// Like `join`, but also subtracts from each number the increments that the other side has removed.
+    /// Like `join`, but also subtracts from each counter member the increments that the other side has removed.
     mutating func joinWithNumbers(_ other: Collection) {
         let local = self
         self.join(other)
@@ -65,7 +65,7 @@ extension Collection.Member {
     fileprivate var bases: [Counter.Base] {
         var all = self.rivals?.compactMap(\.base) ?? []
         if let base = self.base { all.append(base) }
-        // Versions up to 0.22.0 may have stored a base that is marked as removed. It hides all earlier ones.
+        // Gyre up to 0.22.0 may have stored a base that is marked as removed. Such a base hides all earlier bases.
         let removed = all.filter(\.isOver).max { $1.isLater(than: $0) }
         return all.filter { $0.isLater(than: removed) }
     }
@@ -86,7 +86,7 @@ extension Collection.Member {
         // An earlier base counts again if the later bases are removed, so it is stored as a concurrent value.
         for base in bases where base != self.base {
             let isStored = rivals.contains { $0.base == base || $0.origin?.dot == base.dot }
-            // The encoding can name only writes that the collection has seen.
+            // Skip a base whose write the collection has not seen, because its dot could not be encoded.
             guard !isStored, let value = base.value, hasSeen(base.dot) else { continue }
             let origin = Collection.Origin(time: base.time, dot: base.dot)
             let rival = Self(key: self.key, content: .bytes(ByteBuffer(string: String(value))), origin: origin)

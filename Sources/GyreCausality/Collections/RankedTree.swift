@@ -13,7 +13,8 @@ protocol Keyed: Sendable {
 /// collection. Empty nodes are removed, but underfull nodes are not merged.
 struct RankedTree<Element: Keyed>: Sendable {
     private static var widthMax: Int { 16 }
-    /// The width of the nodes of a new tree, which leaves room for insertions.
+    /// The number of elements or children per node in a new tree. It is below the maximum, to leave room for
+    /// insertions.
     static var initialWidth: Int { self.widthMax * 3 / 4 }
 
     /// A leaf has elements. An inner node has children, none of which is empty.

@@ -25,7 +25,8 @@ extension Version {
     /// Whether this version's collection has `HiddenNumbers`.
     package var hasHiddenNumbers: Bool { Lifetime(self.metadata)?.hasHidden ?? false }
 
-    /// Whether the collection has `HiddenNumbers`, and each journal entry lists those of the members that it changes.
+    /// Whether the collection has `HiddenNumbers`, and each journal entry includes them for the members that it
+    /// changes.
     package var listsHiddenNumbers: Bool { Lifetime(self.metadata)?.listsHidden ?? false }
 
     /// When a client last added to this version's collection. A replay does not change that time.
@@ -47,7 +48,7 @@ extension Version {
             missingBytes = max(missingBytes, remainingBytes)
         }
         guard known.covers(self.dot), let entries = self.last(missingBytes) else { return .earlierWrites }
-        // Without their hidden numbers, the entries would count a removed increment again.
+        // Entries that omit the `HiddenNumbers` would make the receiver count a removed increment again.
         if missingBytes > 0, self.hasHiddenNumbers, !self.listsHiddenNumbers { return .everything }
         return .entries(entries)
     }
@@ -80,9 +81,10 @@ package struct MergedHead: Sendable {
 
 /// Joins that leave `changes` intact, so that their result can be appended to the local journal.
 extension Collection {
-    /// Joins each entry with the members that it names. Returns false for bytes that are not entries.
+    /// Merges journal entries into this collection. Returns false if `entries` is malformed.
     ///
-    /// This collection must have seen every write that an entry depends on. No other member can then differ.
+    /// This collection must have seen every write that an entry depends on. It is then enough to join the members that
+    /// the entry puts or removes.
     package mutating func join(entries: ByteBuffer) -> Bool {
         var reader = ByteReader(entries)
         while reader.readableBytes > 0 {
@@ -103,7 +105,7 @@ extension Collection {
         self.join(other, under: keys + self.hidden.keys(differingFrom: other.hidden))
     }
 
-    /// Joins the members with these keys. A join of the whole collections must not change any other member.
+    /// Joins only the members with these keys. The caller must ensure that a full join would change no other member.
     private mutating func join(_ other: Collection, under keys: [ByteBuffer]) {
         let keys = Set(keys).sorted { Self.order($0, $1) < 0 }
         var part = self.restricted(to: keys)

@@ -25,8 +25,8 @@ package struct SealingTable: Sendable {
     private let homes: [ByteBuffer: String]
     private let exclusive: Set<ByteBuffer>
 
-    /// `homes` has the name of the home region for each bucket that has one. The other regions are known to have stopped
-    /// writing to the `exclusive` buckets.
+    /// `homes` maps a bucket to the name of its home region. `exclusive` lists the buckets to which the other regions
+    /// are known to have stopped writing.
     package init(local: Region, remotes: [Region], homes: [ByteBuffer: String], exclusive: Set<ByteBuffer>) {
         self.regions = (remotes + [local]).sorted { $0.name < $1.name }
         self.localIndex = remotes.count { $0.name < local.name }
@@ -51,7 +51,8 @@ package struct SealingRights: Sendable {
 
     fileprivate let table: SealingTable
     fileprivate let home: String?
-    /// Whether the local region is the bucket's home, and has all writes that other regions made before they knew that.
+    /// Whether the local region is the bucket's home, and has received every write that other regions made before they
+    /// learned of the home.
     fileprivate let isExclusive: Bool
 
     /// The name of the local region.
@@ -63,7 +64,8 @@ package struct SealingRights: Sendable {
     /// Whether the local region is the home of the bucket.
     package var isHome: Bool { self.home == self.region }
 
-    /// Whether any member may be replaced. This holds outside the bucket's home too, where all writes fail anyway.
+    /// Whether the local region may replace any member. This is also true if another region is the bucket's home,
+    /// because local writes then fail anyway.
     private var isUnrestricted: Bool { !self.isLinked || self.isExclusive || self.home != nil && !self.isHome }
 
     // MARK: - Members
@@ -86,9 +88,9 @@ package struct SealingRights: Sendable {
 
     /// The index of the region that moves a list's elements into segments, in a bucket without a home region.
     ///
-    /// The regions may disagree about the result, which is safe. A quarter of the sampled members is enough to be
-    /// chosen. Each region sees its own pushes first, so with a majority rule, two equally busy regions would each
-    /// choose themselves forever.
+    /// The first region that owns a quarter of the sampled members is chosen. A majority rule would not converge: each
+    /// region sees its own pushes first, so two equally busy regions would each keep choosing themselves. It is safe
+    /// for the regions to disagree about the result.
     private func sealer(of list: Collection, rule: SealingRule) -> Int {
         guard self.isLinked, !list.isEmpty, list.isLong || list.bytes >= rule.claimedBytes else {
             return self.table.localIndex
@@ -116,14 +118,15 @@ package struct SealingRights: Sendable {
     /// The ranks of the elements that a write must move into segments when regions are linked. `unsealedBefore` is the
     /// size of the elements that were outside segments before the write.
     package func ranksToSeal(in list: Collection, unsealedBefore: Int, rule: SealingRule) -> [Range<Int>] {
-        // Some elements never move into segments. Check for growth, or every write would examine all of them.
+        // Some elements can never be sealed. Seal only after growth, or every write would examine them again.
         let steps = list.unsealedBytes / rule.segmentBytes
         let isDue = list.isLong ? steps > unsealedBefore / rule.segmentBytes || steps >= 8 : rule.isDue(list)
         guard isDue, let selection = self.selection(in: list, rule: rule) else { return [] }
         return 2 * selection.sealedBytes >= rule.segmentBytes ? selection.ranks : []
     }
 
-    /// The elements to move into segments. Nil if the local region may not move any, or too many bytes would remain.
+    /// The elements to move into segments. Nil if the local region may not move any, or if too many bytes would remain
+    /// outside segments.
     private func selection(in list: Collection, rule: SealingRule) -> Selection? {
         let members = list.members
         if self.isExclusive { return Selection(ranks: [0..<members.count], sealedBytes: list.unsealedBytes) }

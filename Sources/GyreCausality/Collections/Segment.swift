@@ -109,7 +109,8 @@ package struct Segment: Sendable {
         return part
     }
 
-    /// Extracts the remaining elements from the object's `segmentBytes`. Returns nil if these are malformed.
+    /// Extracts the remaining elements from `value`, the `segmentBytes` of the segment's object. Nil if it is
+    /// malformed.
     package func elements(in value: ByteBuffer) -> [ByteBuffer]? {
         func number(_ place: Int) -> Int? {
             value.getInteger(at: value.readerIndex + 4 * place, as: UInt32.self).map(Int.init)
@@ -125,7 +126,7 @@ package struct Segment: Sendable {
         return elements
     }
 
-    /// The `segmentBytes` of an object with these elements.
+    /// Encodes elements as the `segmentBytes` of a segment's object.
     static func encoded(_ elements: [ByteBuffer]) -> ByteBuffer {
         var value = ByteBufferAllocator().buffer(capacity: elements.reduce(4) { $0 + 4 + $1.readableBytes })
         var end: UInt32 = 0
@@ -158,7 +159,7 @@ package struct SegmentSums: Sendable {
     }
 }
 
-/// A segment is stored as a hash with one field. This makes it a journal, whose bytes are not read by listings.
+/// A segment is stored as a hash with one field. It is therefore a journal, whose value key listings do not read.
 extension Collection {
     /// Creates the collection that stores a segment.
     package init(segmentBytes: ByteBuffer) {

@@ -19,9 +19,9 @@ extension Heads {
             self.exists && self.kind == kind && !isEnd && !isRestore && !intent.has(.replaces)
             && (kind != nil || addition != nil || intent.has(.keepsValue))
         let isSet = !continues && !isEnd && kind == nil && addition == nil
-        // A writer that continues or deletes a collection that it has read already includes the hidden numbers.
+        // A writer that changes or deletes a collection that it has read has already included the `HiddenNumbers`.
         let hasThem = told != nil && (continues || isEnd && kind != nil)
-        // A large collection keeps no hidden numbers.
+        // A large collection keeps no `HiddenNumbers`.
         let trim = metadata.control(.trim)
         if !hasThem, kind != nil || isEnd, !intent.has(.settles), !metadata.isAppending, trim == nil {
             self.carryNumbers(&metadata, &value, &intent, inherits: !isRestore)
@@ -80,7 +80,8 @@ extension Heads {
         self.all.contains { $0.kind != nil || $0.version.metadata.control(.seen) != nil }
     }
 
-    /// Hides the numbers that a whole collection or a delete marker removes, and derives the missing flags of `intent`.
+    /// For a put of a whole collection or a delete marker, adds the counters of the members that it removes to `value`
+    /// as `HiddenNumbers`. Also sets the flags of `intent` that follow from the collection.
     private func carryNumbers(
         _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, _ intent: inout Intent, inherits: Bool
     ) {
@@ -99,8 +100,8 @@ extension Heads {
         if writtenKind == nil { metadata = Counter.ending(kind) }
     }
 
-    /// A put that joins these heads into one version without hidden numbers, leaving the visible value unchanged. Nil
-    /// if the heads cannot be decoded.
+    /// A put that replaces these siblings by one version with the same visible value and no `HiddenNumbers`. Nil if the
+    /// siblings cannot be decoded.
     package var settlement: (metadata: VersionMetadata, value: ByteBuffer)? {
         let shown = self.shown()
         var intent = Intent(expiry: shown?.expiry?.milliseconds)
@@ -129,13 +130,13 @@ extension Siblings {
             if metadata.isEnding {
                 let isKnown = self.context.descends(from: context)
                 if isKnown, covered.allSatisfy(\.isEnded) { return nil }
-                // This owner has missed a write, which may have been a collection, so record the writes seen.
+                // This owner missed a write, possibly of a collection. Make `prepare` store the delete's context.
                 if !isKnown { metadata = metadata.replacing([.seen], by: [(.seen, ByteBuffer())]) }
             }
             let heads = covered.count == self.versions.count ? all : Heads(covered, at: now)
             if !isDated { time = max(time, all.latest?.next ?? .zero) }
             var date = time
-            // A restored version keeps its original time for display, but merges with a current one. Otherwise a delete
+            // A restored version keeps its original time for display, but merges as if written now. Otherwise a delete
             // marker that some owner still stores would hide it. The exception is a newer concurrent client write,
             // which must win over the restore.
             if isDated, !self.versions.contains(where: { !seen.covers($0.dot) && !$0.isEnded && $0.time > time }) {
@@ -147,7 +148,7 @@ extension Siblings {
         let others = self.versions.filter { !seen.covers($0.dot) }
         if let change = metadata.increment {
             var counter = metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
-            // A coordinator has a single total, even if two of its writes are concurrent.
+            // Continue from this coordinator's newest total, which may be in a sibling that the put has not seen.
             for other in others { counter.join(Counter(other).parts(newerThan: counter, of: put.dot.node)) }
             counter.addAnew(change, by: put.dot)
             if intent?.has(.hyperLogLog) != true, let sum = counter.value, sum != Counter.number(value) {
@@ -160,7 +161,7 @@ extension Siblings {
         if metadata.isEnding {
             return Version(dot: put.dot, time: time, expiry: .ended, metadata: metadata, value: value)
         }
-        // Store hidden numbers in a journal, so that `withoutJournals` removes them for older readers.
+        // Store `HiddenNumbers` in a journal, so that `withoutJournals` removes them for older readers.
         if intent?.has(.hasHidden) == true, metadata.appendsTo == nil { metadata = metadata.appending(to: .start) }
         let expiry =
             intent?.expiry.map { WallTime(milliseconds: $0) } ?? (intent?.has(.settles) == true ? nil : put.expiry)

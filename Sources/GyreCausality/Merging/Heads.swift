@@ -129,7 +129,7 @@ package struct Heads {
         return joined
     }
 
-    /// A version that contains the value and metadata of the winning `SET`.
+    /// A live sibling that still stores the value and metadata of the winning `SET`, or nil if there is none.
     var carrier: Version? {
         self.counter.livingBase.flatMap { base in
             self.all.first {
@@ -157,7 +157,8 @@ package struct Heads {
             || self.counter.livingBase.map { moment.isAfter($0.dot, $0.time) } ?? (lifetime.born <= moment.date)
     }
 
-    /// The merged version that a reader sees. Set `hiddenNumbers` only if the reader will write the collection back.
+    /// The merged version that a reader sees. If `hiddenNumbers` is set, a collection's value includes its
+    /// `HiddenNumbers`, which only a reader that writes the collection back needs.
     func shown(hiddenNumbers: Bool = false) -> Version? {
         guard self.exists,
             let latest = self.all.filter(\.isLive).map(\.version).max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
@@ -211,7 +212,8 @@ package struct Heads {
 }
 
 extension Siblings {
-    /// The single visible version, if any, with the context of all siblings.
+    /// A record with the same context, in which the siblings are merged into the one version that a reader sees, if
+    /// any.
     package func merged(at now: WallTime, hiddenNumbers: Bool = false) -> Siblings {
         Siblings(
             context: self.context,

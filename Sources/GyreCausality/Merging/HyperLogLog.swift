@@ -1,8 +1,8 @@
 package import NIOCore
 
 /// Estimates how many different elements were added, in the string format of Redis
-/// (docs/internals/causality.md#merging). A join keeps the greater of each two registers, so it is commutative,
-/// associative and idempotent.
+/// (docs/internals/causality.md#merging). A join keeps the maximum of each register, so it is commutative, associative
+/// and idempotent.
 package struct HyperLogLog: Sendable {
     /// The error for a string that is not a valid HyperLogLog.
     package enum Flaw: Error { case otherString, damaged }
@@ -12,7 +12,7 @@ package struct HyperLogLog: Sendable {
     private static let magic: UInt32 = 0x4859_4C4C
     private static let (indexBits, registers) = (14, 1 << 14)
     private static let (headerBytes, denseBytes) = (16, 12_288)
-    /// The sparse encoding becomes dense above this length (the Redis default), or above this rank.
+    /// The dense encoding is used above this length (the Redis default), or if a register's value exceeds this rank.
     private static let (sparseBytesMax, sparseRankMax) = (3_000, 32 as UInt8)
 
     /// The nonzero registers, sorted by index. Used while `dense` is empty.
@@ -50,7 +50,7 @@ package struct HyperLogLog: Sendable {
         guard index == Self.registers, rest.readableBytes == 0 else { throw .damaged }
     }
 
-    /// The string, with its cached count marked as out of date.
+    /// The Redis string encoding. The cached count in its header is marked as out of date.
     package var encoded: ByteBuffer {
         var string = ByteBuffer()
         string.writeMultipleIntegers(Self.magic, UInt32(self.dense.isEmpty ? 1 << 24 : 0), 0x80 as UInt64)

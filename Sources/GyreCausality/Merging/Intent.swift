@@ -4,7 +4,7 @@ import NIOCore
 /// Describes how a put relates to the value that its writer read, which the new value alone does not show. It is never
 /// stored.
 package struct Intent: Equatable, Sendable {
-    /// On the wire; never renumber.
+    /// The raw values are part of the wire format. Never renumber them.
     package enum Flag: UInt16, Sendable {
         /// The put replaces the value that was read, and carries none of it forward.
         case replaces = 1
@@ -27,7 +27,7 @@ package struct Intent: Equatable, Sendable {
         case hyperLogLog = 512
         /// The put contains only writes received from other regions. Since format 23.
         case replays = 1_024
-        /// Each journal entry lists the hidden numbers of the members that it changes. Since format 23.
+        /// Each journal entry includes the `HiddenNumbers` of the members that it changes. Since format 23.
         case listsHidden = 2_048
     }
 

@@ -3,7 +3,7 @@ package import NIOCore
 
 /// The three timestamps that determine how a version merges with its siblings (docs/internals/causality.md#merging).
 struct Lifetime {
-    /// The write time: the time of the latest `SET` or addition.
+    /// The write time: when the key was last set, incremented or given a member.
     var date: HybridTime
     /// The creation time: the time of the `SET` or other write that created the key.
     var born: HybridTime
@@ -11,9 +11,11 @@ struct Lifetime {
     var given: HybridTime
     /// Whether the collection has incremented members, and whether it has `HiddenNumbers`.
     var (hasNumbers, hasHidden) = (false, false)
-    /// Whether the value is a HyperLogLog with additions. Its `Counter` records each addition as an increment of 0.
+    /// Whether the value is a HyperLogLog to which elements were added. Its `Counter` records each such write as an
+    /// increment of 0.
     var isHyperLogLog = false
-    /// Whether the collection has hidden numbers, and each journal entry lists those of the members that it changes.
+    /// Whether the collection has `HiddenNumbers`, and each journal entry includes them for the members that it
+    /// changes.
     var listsHidden = false
 
     init(_ date: HybridTime) { (self.date, self.born, self.given) = (date, date, date) }
@@ -29,7 +31,7 @@ struct Lifetime {
         self = lifetime
     }
 
-    /// Returns nil if the field is missing.
+    /// Decodes the `lifetime` control field. Returns nil if the field is missing.
     init?(_ metadata: VersionMetadata) {
         var field = metadata.control(.lifetime)
         guard let (flags, date, born, given) = field?.readMultipleIntegers(as: (UInt8, UInt64, UInt64, UInt64).self)
@@ -90,12 +92,14 @@ extension Version {
 }
 
 extension Siblings {
-    /// Whether garbage collection may drop the record. It must not have siblings: owners drop it at different times,
-    /// and a write in between could supersede the sibling that hides the other.
+    /// Whether garbage collection may drop the record. A record with siblings is kept. Owners drop a record at
+    /// different times, so a write in between could supersede only the winning sibling and make the other one visible
+    /// again.
     package var isDroppable: Bool { self.versions.count <= 1 && self.versions.allSatisfy(\.isEnded) }
 
-    /// Whether all timestamps are at least three seconds old. A write under a lock gets a backdated timestamp, which
-    /// must still be later than any `SET` in this record that another owner has not dropped yet.
+    /// Whether all timestamps are at least three seconds old, which a record must be before it is dropped. A later
+    /// write under a lock gets a backdated timestamp. That must still be later than any `SET` in this record, because
+    /// another owner may not have dropped the record yet.
     package func hasRested(at now: WallTime) -> Bool {
         self.versions.allSatisfy { max($0.time, Lifetime($0).date).wall.milliseconds + 3_000 <= now.milliseconds }
     }
@@ -121,7 +125,7 @@ extension Siblings {
         return versions.contains { $0.collectionKind != nil && $0.metadata.control(.lifetime) != nil }
     }
 
-    /// Whether encoded siblings are one collection with hidden numbers.
+    /// Whether the only version of an encoded record is a collection that has `HiddenNumbers`.
     package static func hideNumbers(_ record: ByteBuffer) -> Bool {
         Siblings(journal: record)?.versions.first.map { Lifetime($0).hasHidden } ?? false
     }

@@ -18,7 +18,7 @@ package struct StringJournal: Sendable {
     /// The length of the string when the journal began.
     private let firstBytes: Int
 
-    /// The longest string that may be written to disks of that format.
+    /// The maximum length of a string that may be written in the storage format `format`.
     package static func bytesMax(in format: FormatVersion) -> Int { format >= .largeValues ? Self.bytesMax : 8 << 20 }
 
     /// Reads a whole journal. Returns nil for a tail, for a malformed journal and for any other version.
@@ -50,9 +50,9 @@ package struct StringJournal: Sendable {
     /// The entry that turns this journal's string into `changed`, which differs from it only in its length and in
     /// `ranges`. Returns nil if the string has to be written whole instead.
     ///
-    /// A journal may exceed its string by an eighth, which bounds the work of a reader that replays it. The rewrite
-    /// then costs each write a constant multiple of its own size. The term with `firstBytes` covers a string that one
-    /// write has extended with megabytes of zeros, which the journal does not store.
+    /// A journal may be an eighth longer than its string, which bounds the work of replaying it. Rewrites are then rare
+    /// enough that their amortized cost is proportional to the bytes written. The limit also depends on `firstBytes`,
+    /// because one write can extend the string with megabytes of zeros that the journal does not store.
     package func entry(for changed: PagedString, ranges: [Range<Int>]) -> ByteBuffer? {
         let merged = Self.merged(ranges)
         let journalBytesMax = min(changed.count, 2 * self.firstBytes) + changed.count / 8 + Self.slackBytes
@@ -71,7 +71,7 @@ package struct StringJournal: Sendable {
     /// Whether `value` is a well-formed entry other than the first.
     package static func isEntry(_ value: ByteBuffer) -> Bool { (try? Self.apply(value) { _, _ in }) != nil }
 
-    /// The same bytes as sorted ranges that neither overlap nor touch.
+    /// Sorts `ranges` and merges those that overlap or touch.
     private static func merged(_ ranges: [Range<Int>]) -> [Range<Int>] {
         var result: [Range<Int>] = []
         for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) where !range.isEmpty {
@@ -106,13 +106,13 @@ package struct StringJournal: Sendable {
 }
 
 extension Version {
-    /// Whether its value is the journal of a string, or a tail of one.
+    /// Whether the version's value is the journal of a string, or a tail of such a journal.
     package var isStringJournal: Bool { self.journal != nil && self.collectionKind == nil }
 
-    /// The version that the last writer of a string journal would have stored if it had written the string whole. Any
-    /// other version is returned as it is. Returns nil for a tail with entries and for a malformed journal.
+    /// Converts a string journal to a version whose value is the whole string. Any other version is returned unchanged.
+    /// Returns nil for a tail with entries and for a malformed journal.
     ///
-    /// A version whose value was left out stays without one.
+    /// If the version's value was omitted, the result has an empty value too.
     package var withoutStringJournal: Version? {
         guard self.isStringJournal else { return self }
         let metadata = self.metadata.replacing([.journal], by: [])

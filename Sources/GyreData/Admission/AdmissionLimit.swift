@@ -1,11 +1,13 @@
 import GyreBase
 
-/// The size of an `AdmissionWindow`, which follows the latency of the transactions in it.
+/// The size of an `AdmissionWindow`, which adapts to the latency of the transactions in it.
 ///
-/// The size is adjusted in rounds. It shrinks if the mean latency exceeds the baseline by more than `queueingMax`,
-/// and otherwise grows if the window was full. A median would miss the transactions that wait for each other's locks.
+/// The size is adjusted in rounds. It shrinks if the mean latency exceeds the baseline by more than `queueingMax`, and
+/// otherwise grows if the window was full. The mean is used because a median would hide a minority of transactions that
+/// wait for each other's locks.
 struct AdmissionLimit {
-    /// A size is a sum of weights. The minimum admits 32 transactions of two keys, which can still share an fsync.
+    /// The range of `size`, a sum of transaction weights. The minimum admits 32 transactions of two keys, which can
+    /// still share an fsync.
     static let sizes = 128...16_384
     static let initialSize = 256
     /// The tolerated queueing delay of a transaction. It is spread over at least two round trips, so each round trip

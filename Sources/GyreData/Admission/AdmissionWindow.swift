@@ -3,8 +3,8 @@ import NIOCore
 
 /// Limits how many transactions a node coordinates at once. The others wait in order, before they lock anything.
 ///
-/// Without a limit they would wait in the nodes' message queues, where timers take the delay for a failure and
-/// multiply the work.
+/// Without a limit they would wait in the nodes' message queues. The delay would trigger timeouts and retries, which
+/// add more load.
 package final class AdmissionWindow {
     /// An admitted transaction's slot in the window.
     package final class Ticket {
@@ -30,7 +30,7 @@ package final class AdmissionWindow {
             self.window?.admit(at: now)
         }
 
-        /// Returns the ticket of a queued transaction that is about to run, without admitting another in its place.
+        /// Frees the slot of a queued transaction that is about to run, without admitting another in its place.
         func end(at now: Instant) { self.window?.end(self, at: now) }
     }
 
@@ -73,7 +73,7 @@ package final class AdmissionWindow {
         self.admit(at: now)
     }
 
-    /// Counts `jobCount` admitted transactions that run together on `keyCount` keys.
+    /// Returns one ticket for `jobCount` admitted transactions that run together on `keyCount` keys.
     package func occupy(keyCount: Int, jobCount: Int = 1, at now: Instant) -> Ticket {
         let weight = min(2 + keyCount, Self.weightMax * jobCount)
         let ticket = Ticket(weight: weight, admittedAt: now, window: self)
