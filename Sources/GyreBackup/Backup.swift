@@ -46,7 +46,7 @@ package struct Backup: Sendable {
                 try await withTaskExecutorPreference(BlockingExecutor.shared) { try await self.backUp(run) }
             }
         } catch let error as GyreError where error.code == .noNodeReachable && error.hasReachedCluster {
-            // The cluster was reachable earlier, so report this as a missed quorum.
+            // The cluster was reachable earlier, so report it as unavailable rather than unreachable.
             throw GyreError(.unavailable, error.message, try: error.commandHint)
         }
     }
@@ -80,7 +80,7 @@ package struct Backup: Sendable {
         return receipt
     }
 
-    /// Stores the data files.
+    /// Copies the cluster's keys into the data files of a new backup.
     private func copy(to destination: BackupDestination) async throws -> ClusterCopy.Result {
         var restarts = 0
         while true {

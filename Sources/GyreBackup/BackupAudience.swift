@@ -7,7 +7,7 @@ import GyreReports
 import NIOCore
 import Synchronization
 
-/// The nodes that a backup reports to.
+/// The nodes to which a backup reports its state, and from which it requests the lease on its destination.
 final class BackupAudience: Sendable {
     private static let timeoutSeconds: Int64 = 2
 

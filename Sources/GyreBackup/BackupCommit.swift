@@ -37,8 +37,8 @@ extension BackupDestination {
         let present = try self.dataFiles()
         for file in manifest.distinctFiles {
             try self.checkSize(of: file, in: present)
-            // Skip files without a `FileTag`. This backup has read or written them, and only a reread could show a
-            // change.
+            // Skip files without a `FileTag`. This backup has already read or written them, and without a tag a later
+            // change could be detected only by reading them again.
             guard present[file.name]?.tag != nil else { continue }
             manifest.tags[file.name] = try self.check(file, tag: manifest.tags[file.name], in: present)
         }

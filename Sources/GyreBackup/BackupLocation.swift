@@ -37,8 +37,8 @@ package struct BackupLocation: Sendable {
         self.kind = .directory(DirectoryStore(text))
     }
 
-    /// The name under which the nodes know the destination. Links are not resolved, because the name must stay the same while
-    /// the target of a link is missing.
+    /// The name under which the nodes know the destination. Symbolic links are not resolved, so that the name stays the
+    /// same even while a link's target is missing.
     package var canonicalName: String {
         switch self.kind {
         case .directory(let store): Self.absolute(store.path)

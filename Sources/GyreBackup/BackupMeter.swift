@@ -10,7 +10,7 @@ package struct BackupProgress: Sendable {
 
 /// Receives the progress and messages of a backup or a restore.
 package protocol BackupMeter: Sendable {
-    /// Reports the current activity or wait.
+    /// Reports what the command is currently doing or waiting for.
     func say(_ text: String)
     /// Reports a warning that the operator must see in every output mode.
     func warn(_ text: String)

@@ -47,7 +47,7 @@ enum BackupNames {
     /// The name of the manifest of an unfinished backup, in the folder of data files.
     static func checkpoint(of owner: String) -> String { owner + Self.checkpointSuffix }
 
-    /// `OWNER-BACKUP-HASH.records` or `.keys`.
+    /// The name of a data file: `OWNER-BACKUP-HASH`, followed by `.records` or `.keys`.
     static func dataFile(_ kind: DataFileKind, owner: String, backup: String, hash: String) -> String {
         "\(owner)-\(backup)-\(hash)\(kind.suffix)"
     }
@@ -67,7 +67,8 @@ enum BackupNames {
         return String(start)
     }
 
-    /// The partition of `PARTITION-BACKUP-HASH.keys` or `.records`, a file of formats 1 to 6; nil for any other name.
+    /// The partition number in the name of a data file of formats 1 to 6 (`PARTITION-BACKUP-HASH.keys` or `.records`);
+    /// nil for any other name.
     static func partition(ofFile name: String) -> Int? {
         guard let start = Self.start(ofDataFile: name), start.utf8.count == 5, start.utf8.allSatisfy(Self.isDigit)
         else { return nil }

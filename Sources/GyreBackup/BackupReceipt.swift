@@ -48,7 +48,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     var clusterID: String?
     /// XXH128 of the manifest; nil before format 7.
     var manifestHash: String?
-    /// The longest time for which a node held back writes, rounded up; nil before format 7.
+    /// The longest time for which a node paused writes, in milliseconds, rounded up; nil before format 7.
     package var pauseMilliseconds: UInt64?
     /// The number of attempts needed to take the consistent cut; 0 without a cut, and nil before format 7.
     package var cutAttempts: UInt64?
@@ -108,7 +108,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
             ] + later.compactMap { name, value in value.map { (name, $0) } })
     }
 
-    /// Whether a later backup with `keys` keys has fewer than half as many as this one.
+    /// Whether `keys`, the key count of a later backup, is less than half of this backup's key count.
     func hasLostMost(by keys: UInt64) -> Bool { self.keys - min(self.keys, keys) > keys }
 
     /// Whether this backup is of the given cluster. Many clusters use the default name, so a node ID must match as

@@ -11,7 +11,7 @@ import Synchronization
 /// See docs/internals/backups.md#monitoring.
 package final class BackupRun: Sendable {
     private static let renewalSeconds = 2
-    /// The minimum time between the return of `confirmLease` and the admission of another backup.
+    /// When `confirmLease` returns, the lease has at least this much time left.
     private static let leaseMargin = Duration.seconds(7)
     /// The maximum wait for the lease. It is long enough for the lease of a killed backup to expire.
     private static let admissionWaitMax = Duration.milliseconds(BackupNotice.leaseMilliseconds) + .seconds(5)
@@ -72,7 +72,7 @@ package final class BackupRun: Sendable {
         return receipt
     }
 
-    /// Clears the maximum age and the results of a destination on all nodes.
+    /// Makes all nodes forget a destination's backup results and its `--max-age` setting.
     package static func forget(_ client: GyreClient, destination: String) async throws {
         let status = try await client.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
         let audience = BackupAudience(client, status)
@@ -83,7 +83,7 @@ package final class BackupRun: Sendable {
                 .badRequest, "no backup to \(name) is recorded",
                 try: "run 'gyre status --json', which lists the destinations under \"backups\"")
         }
-        // One answer is enough, because the nodes exchange their records.
+        // It is enough that one node accepts this, because the nodes exchange their backup status.
         _ = try ClusterAnswers(await audience.ask(BackupNotice(.forget, destination: name, run: 0)))
     }
 
@@ -178,7 +178,8 @@ package final class BackupRun: Sendable {
                     + "all nodes; upgrade it, or back up to a directory")
         }
         var request = self.notice(.reserve)
-        // The maximum age must take effect even if this run is refused because another run hangs.
+        // Send the maximum age with the lease request, so that it takes effect even if a hung backup keeps this one
+        // from starting.
         request.maxAgeMilliseconds = maxAgeMilliseconds
         var hasSaidWaiting = false
         while true {

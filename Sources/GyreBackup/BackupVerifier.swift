@@ -58,7 +58,8 @@ package struct BackupVerifier {
             }
             for number in partitions {
                 guard let partition = try scan.next() else { break }
-                // A valid hash does not prove valid records: early versions copied records between files unchecked.
+                // The records are checked as well as the file hashes, because early versions copied records between
+                // files without verifying them.
                 for file in partition.index.files.values {
                     guard let bytes = present?[file.name]?.bytes else { continue }
                     try self.checkHash(of: Manifest.File(name: file.name, bytes: bytes), in: backup.destination)

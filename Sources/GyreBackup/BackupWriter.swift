@@ -19,7 +19,8 @@ final class BackupWriter: Sendable {
     }
 
     private struct State {
-        /// The files that are stored, and the newest index of each partition that needs only those files.
+        /// The manifest so far. It lists the stored files, and for each partition the newest index that refers only to
+        /// stored files.
         var manifest: Manifest
         var filling: [DataFileKind: OpenFile] = [:]
         var inFlight: [Int: ByteBuffer] = [:]
@@ -85,9 +86,9 @@ final class BackupWriter: Sendable {
     /// How many bytes of records a partition's copy collects before it calls `add`. Large batches keep a partition's
     /// records together.
     var runBytes: Int { self.fileBytes / 8 }
-    /// The partitions that were added or kept so far, by number.
+    /// The summary of each partition whose index was added or reused so far, by partition number.
     var summaries: [Int: PartitionSummary] { self.state.withLock { $0.summaries } }
-    /// The bytes of the data files that were stored.
+    /// The total size of the data files that this writer has stored.
     var writtenBytes: UInt64 { self.state.withLock { $0.writtenBytes } }
 
     // MARK: - Adding
@@ -177,8 +178,8 @@ final class BackupWriter: Sendable {
         try self.storeCheckpoint()
     }
 
-    /// Stores a checkpoint if one is due. Each checkpoint costs a small index file, so the interval grows with the
-    /// backup. An interruption loses at most a fifth of the work.
+    /// Stores a checkpoint if the bytes written have grown by a quarter since the last one. Each checkpoint costs a
+    /// small index file, so the interval grows with the backup. An interruption loses at most a fifth of the work.
     private func checkpointIfDue() throws(BackupError) {
         let isDue = self.state.withLock { state in
             state.writtenBytes - state.writtenBytesAtCheckpoint >= state.writtenBytesAtCheckpoint / 4

@@ -40,7 +40,8 @@ struct BucketRestore {
                 if !self.job.options.isDry { try await self.job.requests.set(record.properties, of: record.name) }
                 report.setBuckets.append(record.name.bytes)
             } catch let error as GyreError where !error.isTemporary {
-                // For example, the cluster is too small for a quorum, or the user lacks admin on the bucket.
+                // Setting properties can fail if, for example, the cluster is too small for the bucket's quorum, or the
+                // user lacks the admin permission on the bucket.
                 report.failures.add(propertiesOf: record.name.bytes, error)
             }
         }

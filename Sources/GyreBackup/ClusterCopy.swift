@@ -15,7 +15,7 @@ struct ClusterCopy: Sendable {
     /// The maximum time to wait for the delivery of hints to running nodes, if there is no cut.
     private static let hintsWaitMax = Duration.seconds(30)
 
-    /// A backup whose data files are stored.
+    /// A backup whose data files are stored, but whose receipt and manifest are not written yet.
     struct Result: Sendable {
         var receipt: BackupReceipt
         var manifest: Manifest

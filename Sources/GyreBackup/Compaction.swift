@@ -7,7 +7,8 @@ import NIOCore
 /// The space of outdated records is then freed when the older backups are removed, and the number of files that a
 /// restore reads stays limited.
 struct Compaction {
-    /// The maximum number of small files of each kind. A file is small if it is below a quarter of the usual size.
+    /// The maximum number of small files of each kind. A file is small if it is below a quarter of
+    /// `BackupWriter.fileBytes`.
     static let smallFilesMax = 16
 
     let writer: BackupWriter

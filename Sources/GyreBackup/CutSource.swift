@@ -173,7 +173,7 @@ final class CutSource: BackupSource {
         }
     }
 
-    /// Returns nil if the view has failed, and throws only if the task is cancelled.
+    /// Like `askView`, but returns nil if the view has failed. Throws only if the task is cancelled.
     private func askUnlessFailed(_ question: ViewQuestion, at node: NodeID) async throws -> CutResponse? {
         do throws(GyreError) {
             return try await self.askView(question, at: node)
@@ -204,8 +204,8 @@ final class CutSource: BackupSource {
         }
     }
 
-    /// A view survives the loss of a connection, so a request is retried if a connection breaks or a relaying node
-    /// gives up on it.
+    /// Sends a request, and retries it after a broken connection, a timeout or a failure of the relaying node. The view
+    /// stays open in the meantime.
     private func askRepeatedly(_ request: CutRequest, at node: NodeID) async throws(GyreError) -> CutResponse {
         let deadline = ContinuousClock.now + Self.repeatPeriod
         while true {
@@ -215,7 +215,7 @@ final class CutSource: BackupSource {
                 let isTransient = error.code == .connectionLost || error.code == .unavailable || error.code == .timeout
                 guard isTransient, ContinuousClock.now < deadline else { throw error }
             }
-            // After a cancellation, the next request fails at once.
+            // A cancellation can be ignored here, because it also makes the next request fail at once.
             try? await Task.sleep(for: .milliseconds(250))
         }
     }
@@ -226,7 +226,7 @@ final class CutSource: BackupSource {
 
     /// Keeps idle views open until the task is cancelled.
     func keepAlive() async {
-        // The only error is the cancellation.
+        // This throws only if the task is cancelled.
         try? await Heartbeat.run(everySeconds: Self.keepAliveSeconds) {
             let ledger = self.ledger.withLock { $0 }
             await self.send(.keepOpen, to: self.report.views.filter { ledger.view(of: $0.node) != nil })

@@ -16,7 +16,7 @@ struct DirectoryStore: BackupStore {
         self.path = path
     }
 
-    /// The absolute path without links. It does not change when the directory is created.
+    /// The absolute path with symbolic links resolved. It is the same before and after the directory is created.
     var absolutePath: String {
         if let resolved = Self.resolved(self.path) { return resolved }
         guard let name = self.path.split(separator: "/").last else { return self.path }

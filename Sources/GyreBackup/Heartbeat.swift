@@ -1,9 +1,9 @@
 import Dispatch
 
-/// Repeats a task on a thread of its own.
+/// Runs a periodic task on a dedicated thread.
 ///
-/// A backup blocks the threads of the shared pool with file and network calls. That delays all other tasks, including
-/// those that only sleep.
+/// A backup blocks the threads of the shared pool with file and network calls, so a task on that pool would not wake up
+/// on time.
 final class Heartbeat: TaskExecutor {
     private let queue = DispatchQueue(label: "gyre.backup-heartbeat")
 

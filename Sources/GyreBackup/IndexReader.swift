@@ -36,7 +36,8 @@ struct IndexReader {
         self.partitions = (partitions ?? Array(0..<layout.partitionCount))[...]
     }
 
-    /// The next index. It is empty for a partition that a checkpoint lacks.
+    /// Returns the next partition's index, or nil after the last. A partition that is missing from a checkpoint gets an
+    /// empty index.
     mutating func next() throws(BackupError) -> PartitionIndex? {
         guard let partition = self.partitions.first else { return nil }
         defer { self.partitions.removeFirst() }

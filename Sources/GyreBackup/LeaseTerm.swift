@@ -10,11 +10,12 @@ struct LeaseVotes: Sendable {
 
     var isGranted: Bool { self.grants * 2 > self.voters }
 
-    /// Whether a new run may start. One refusal is enough to wait: after nodes have joined, the holder of the lease may be
-    /// known to only a minority.
+    /// Whether a new backup may start. A single refusal prevents it, because after nodes have joined, only a minority
+    /// may know the current holder of the lease.
     var admitsNewRun: Bool { self.isGranted && self.refusals.isEmpty }
 
-    /// Whether a majority of the nodes has seen another backup renew its lease during the last `waited`.
+    /// Whether a majority of the nodes has seen another backup renew its lease while this one waited for the duration
+    /// `waited`.
     func showsLiveHolder(afterWaiting waited: Duration) -> Bool {
         let unrenewed = Duration.milliseconds(BackupNotice.leaseMilliseconds) - waited
         // The extra second allows for the time that the request took.
@@ -22,7 +23,7 @@ struct LeaseVotes: Sendable {
     }
 }
 
-/// The period for which a run can prove that it holds its lease. Times are measured from the start of the run.
+/// The period during which a backup is certain to hold its lease. Times are measured from the start of the `BackupRun`.
 struct LeaseTerm: Sendable {
     /// The duration of the lease. It is a second shorter than on the nodes, because their clocks may run faster.
     static let length = Duration.milliseconds(BackupNotice.leaseMilliseconds) - .seconds(1)

@@ -4,8 +4,8 @@ import GyreMembership
 import GyreMessages
 import GyreRing
 
-/// The live stores of a cluster whose members cannot all take a consistent cut. Each partition is copied in the state
-/// that it has when it is read.
+/// Reads a backup's data from the nodes' live stores, because some members are too old to take a consistent cut. Each
+/// partition is copied in the state that it has when it is read.
 struct LiveSource: BackupSource {
     /// How long an owner may take for an answer before it counts as down.
     private static let requestTimeout = Duration.seconds(30)

@@ -28,7 +28,7 @@ package struct LoadFailures: Sendable {
     package private(set) var keys: [Key] = []
     /// The buckets, in the order in which they failed.
     package private(set) var buckets: [Bucket] = []
-    /// All keys that failed, including those that are counted in `buckets` and those beyond `keysMax`.
+    /// The total number of keys that failed, including those counted in `buckets` and those beyond `keysMax`.
     package private(set) var keyCount: UInt64 = 0
     private var temporaryCount = 0
 

@@ -49,11 +49,11 @@ struct LongLists {
 
     // MARK: - Without a cut
 
-    /// Fetches missing segments from the live stores. If a list has dropped a segment, its head is fetched again
-    /// instead. Returns the number of records fetched.
+    /// Fetches the segments that the backup lacks from the live stores. If a segment no longer exists, the head of its
+    /// list is fetched again instead. Returns the number of records fetched.
     ///
-    /// Live partitions are copied one after another, so a list may refer to segments that did not exist when their
-    /// partition was copied.
+    /// Without a cut, partitions are copied one after another, so a list may refer to segments that did not exist yet
+    /// when their partition was copied.
     mutating func complete(from client: GyreClient) async throws -> UInt64 {
         let shape = try MerkleShape(partitionCount: self.writer.summaries.count)
         for name in self.heads.keys.sorted() {

@@ -30,7 +30,7 @@ struct Manifest: Hashable, Sendable {
         let hash: UInt64
     }
 
-    /// The format that all members of a cluster must read before the backup can be restored into it.
+    /// The format version that all members of a cluster must support before the backup can be restored into it.
     var requiredFormat = FormatVersion.first
     /// The data files by number. A file keeps its number from one backup to the next, so that an unchanged index can be reused.
     var files: [Int: File] = [:]

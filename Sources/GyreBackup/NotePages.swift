@@ -8,7 +8,7 @@ import NIOCore
 struct NotePages: Sendable {
     private let requests: RestoreRequests
     private let partition: Int
-    /// The encoded pages as they were read. A page with siblings is nil.
+    /// The encoded pages as they were read. An entry is nil if that page had siblings.
     private var pages: [ByteBuffer?] = []
     private(set) var notes: Set<RestoreNote> = []
 
@@ -35,7 +35,8 @@ struct NotePages: Sendable {
         }
     }
 
-    /// Writes the pages that have changed. A note never becomes false, so any mix of old and new pages is safe.
+    /// Writes the pages that have changed. The pages need not be written atomically: a note stays valid forever, so any
+    /// mix of old and new pages is safe.
     func write(_ notes: some Sequence<RestoreNote>) async throws {
         let (pages, old) = (RestoreNote.pages(of: notes), self.pages)
         let changed = (0..<max(pages.count, old.count)).filter { page in

@@ -182,8 +182,8 @@ final class PartitionCopy {
             guard case .records(let records) = try await self.ask(.records(names), owner), !records.isEmpty else {
                 throw BackupError.unexpectedResponse
             }
-            // Skip empty records, which a live store has dropped meanwhile or which are unreadable. `CutSource` tracks
-            // the latter.
+            // Skip empty records. They mean that a live store has dropped the object since it was listed, or that the
+            // record is unreadable. `CutSource` tracks unreadable records.
             try self.merge(records.filter { $0.record.readableBytes > 0 })
             rest = rest.dropFirst(records.count)
         }

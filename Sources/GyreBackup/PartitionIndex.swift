@@ -18,7 +18,7 @@ struct RecordPlace: Hashable, Comparable, Sendable {
 
     static func < (a: Self, b: Self) -> Bool { (a.file, a.offset, a.length) < (b.file, b.offset, b.length) }
 
-    /// File, offset and length, as varints.
+    /// Writes the file number, the offset and the length, as varints.
     func encode(into out: inout ByteWriter) {
         out.writeVarint(UInt64(self.file))
         out.writeVarint(self.offset)
@@ -53,10 +53,10 @@ struct KeptObject: Hashable, Sendable {
     var kind: Kind
     /// The digest of its record.
     var digest: UInt64
-    /// Where the record is; nil if it is omitted.
+    /// The location of the record; nil if `kind` is `omitted`.
     var place: RecordPlace?
 
-    /// Whether a restore writes it.
+    /// Whether the object has a value, which a restore writes.
     var hasValue: Bool { self.kind == .value || self.kind == .longList }
 }
 
@@ -93,7 +93,7 @@ struct PartitionIndex: Sendable {
     /// The data files that contain the objects' records, by number. They are not part of the encoded index, but come
     /// from the manifest.
     var files: [Int: Manifest.File] = [:]
-    /// In storage order.
+    /// The partition's objects, in storage order.
     var objects: [(name: ObjectName, object: KeptObject)] = []
 
     init(partitionCount: Int, partition: Int) {
@@ -138,7 +138,8 @@ struct PartitionIndex: Sendable {
         try reader.requireEnd()
     }
 
-    /// Reads an index of formats 1 to 6, or only the names of its files. These formats do not record the sizes of files.
+    /// Decodes an index of formats 1 to 6. Without `withObjects`, decodes only its file names. These formats do not
+    /// store file sizes, so the sizes are set to 0.
     init(decodingSeparate buffer: ByteBuffer, withObjects: Bool = true) throws(DecodeError) {
         var reader = ByteReader(buffer)
         try self.init(header: &reader, versions: Self.separateVersions)

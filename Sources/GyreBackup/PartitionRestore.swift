@@ -32,7 +32,8 @@ struct PartitionRestore: Sendable {
     private struct Pass {
         let isDry: Bool
         var notes: [ObjectName: [RestoreNote]] = [:]
-        /// The `Comparison.replaced` timestamps from the earlier pass, on which the notes are based.
+        /// The `Comparison.replaced` timestamps from the first pass. The second pass reuses them, because the notes'
+        /// fingerprints depend on them.
         var replaced: [ObjectName: HybridTime] = [:]
     }
 
@@ -129,8 +130,8 @@ struct PartitionRestore: Sendable {
             }
             replaced = replaced ?? found.versions.map(\.time).max()
         }
-        // Date the value after the one it replaces. A concurrent `INCR` may preserve that one, which would otherwise
-        // win.
+        // Give the value a later timestamp than the value that it replaces. A concurrent `INCR` may keep the replaced
+        // value as a sibling, which would otherwise win.
         if let replaced { wanted = wanted.dated(after: replaced) }
         guard !pass.isDry else { return compared(.written) }
         let mode = try await self.requests.mode(for: name, found: found, overwrites: self.options.replacesNewer)
@@ -159,7 +160,7 @@ struct PartitionRestore: Sendable {
             && (self.options.replacesNewer || note.beganMilliseconds < self.job.rule.beganMilliseconds)
     }
 
-    /// Returns whether the key was removed, or the error with which the cluster refused.
+    /// Like `remove`, but returns a `GyreError` as a failure instead of throwing it.
     private func removal(of name: ObjectName, provenBy notes: [RestoreNote]) async throws -> Result<Bool, GyreError> {
         do { return .success(try await self.remove(name, provenBy: notes)) } catch let error as GyreError {
             return .failure(error)

@@ -6,7 +6,7 @@ import NIOCore
 struct PartitionSummary: Sendable {
     let index: Manifest.Index
     private(set) var keys: UInt64 = 0
-    /// The bytes of the records that have a value.
+    /// The total size of the records that have a value.
     private(set) var bytes: UInt64 = 0
     /// How many bytes of each data file the partition uses, by file number. They include the index.
     private(set) var usedBytes: [Int: UInt64] = [:]
@@ -35,7 +35,7 @@ struct PartitionSummary: Sendable {
 }
 
 extension PartitionIndex {
-    /// The buckets that have a value in this partition.
+    /// The buckets that have at least one key with a value in this partition.
     var buckets: Set<ByteBuffer> {
         var buckets: Set<ByteBuffer> = []
         for (name, object) in self.objects where object.hasValue && !buckets.contains(name.bucket) {

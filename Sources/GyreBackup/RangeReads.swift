@@ -29,7 +29,8 @@ extension BackupDestination {
             }
             let path = BackupNames.path(ofDataFile: file.name)
             let bytes = try self.store.read(path, range: first.offset..<end)
-            // Copy from a response that is mostly gaps, because a slice would keep all of it in memory.
+            // If less than half of the response is wanted, copy the wanted bytes, because a slice would keep the whole
+            // response in memory.
             let isSparse = wantedBytes < bytes.readableBytes / 2
             for position in rest.prefix(count) {
                 let start = bytes.readerIndex + Int(places[position].offset - first.offset)
@@ -55,7 +56,7 @@ extension BackupDestination {
 }
 
 extension Array {
-    /// Divides the elements into runs, each of which ends with the element that brings it to `limit` bytes.
+    /// Splits the elements into consecutive groups. A group ends as soon as its total size reaches `limit` bytes.
     func runs(ofBytes limit: Int, size: (Element) -> Int) -> [[Element]] {
         var runs: [[Element]] = []
         var bytes = limit

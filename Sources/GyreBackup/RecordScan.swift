@@ -20,7 +20,7 @@ struct RecordScan {
         self.isChosen = isChosen
     }
 
-    /// The next partition, even if nothing in it is selected.
+    /// Returns the selected records of the next partition, which may be none. Returns nil after the last partition.
     mutating func next() throws(BackupError) -> SelectedRecords? {
         if self.ready.isEmpty { try self.readAhead() }
         return self.ready.popLast()
@@ -39,10 +39,10 @@ struct RecordScan {
             batch.append(partition)
             bytes += partition.bytes
             objectCount += index.objects.count
-            // Partitions with separate files gain nothing from being read together.
+            // In formats 1 to 6, each partition has its own files, so reading several together saves no requests.
             if self.indexes.layout.manifest == nil { break }
         }
-        // Only the last partition can be too large. It is read in pieces when it is used.
+        // Only the last partition of the batch can exceed `batchBytes`. If it does, it is read later, in pieces.
         let small = batch.indices.filter { batch[$0].bytes <= Self.batchBytes }
         let entries = small.flatMap { batch[$0].entries }
         let files = self.indexes.layout.manifest?.files ?? batch.first?.index.files ?? [:]
@@ -60,7 +60,7 @@ struct RecordScan {
 struct SelectedRecords: Sendable {
     let destination: BackupDestination
     let index: PartitionIndex
-    /// In storage order.
+    /// The location and digest of each selected record, in storage order.
     let entries: [RecordEntry]
     /// The records of all `entries`, if they were read ahead.
     var loaded: [ByteBuffer]?

@@ -16,7 +16,7 @@ package struct Restore: Sendable {
     private let destination: BackupDestination
     private let options: RestoreOptions
     private let meter: any BackupMeter
-    /// The backup, if an enclosing restore has already checked it.
+    /// The backup, if it is already verified. `requireNoRemovals` sets this for its dry run.
     private var verified: StoredBackup?
 
     package init(
@@ -99,7 +99,8 @@ package struct Restore: Sendable {
             let backup = try StoredBackup(self.destination, name)
             if self.options.backup == nil, let doubt = try backup.doubt() { self.meter.warn(doubt) }
             guard self.options.isWhole else {
-                // A bucket without keys may still have properties, or keys of an earlier restore to remove.
+                // Accept a bucket without keys, because the restore may still have to set its properties or remove keys
+                // that an earlier restore wrote.
                 _ = try backup.bucket(of: self.options.selection, mayBeEmpty: !self.options.picksKeys)
                 return (backup, nil)
             }

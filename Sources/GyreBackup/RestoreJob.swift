@@ -21,8 +21,9 @@ package struct RestoreOptions: Sendable {
     /// The default options, which restore all of the newest backup.
     package init() {}
 
-    /// Whether the user has selected specific keys or a target bucket. The keys then count as the user's own writes:
-    /// they get no restore notes, so no later restore removes them. Nothing else is modified.
+    /// Whether the user has selected specific keys or a target bucket. The restored keys then count as the user's own
+    /// writes: they get no `RestoreNote`, so no later restore removes them. Such a restore changes nothing but these
+    /// keys.
     var picksKeys: Bool { self.selection.namesKeys || self.into != nil }
     /// Whether the whole backup is restored.
     var isWhole: Bool { !self.picksKeys && self.selection.bucket == nil }
@@ -43,7 +44,7 @@ struct RestoreJob: Sendable {
     let source: NodeID
     /// The offset of the cluster time from the local clock, in milliseconds.
     let clockAhead: Int64
-    /// The buckets with a default TTL if some node does not support `PutRequest.forever`, and nil otherwise.
+    /// The buckets that have a default TTL. Nil if all nodes support `PutRequest.forever`, which overrides that TTL.
     var expiringBuckets: Set<ByteBuffer>?
 
     /// The current cluster time.

@@ -22,8 +22,7 @@ package struct RestoreReport: Sendable {
     package var expired: UInt64 = 0
     /// The number of keys that were deleted because an earlier restore wrote them and this backup lacks them.
     package var removed: UInt64 = 0
-    /// The keys counted in `newer`. The final list is sorted by how much of each key is missing from the cluster, most
-    /// first.
+    /// The keys counted in `newer`. The final list is sorted by `NewerKey.shortfall`, largest first.
     package var newerKeys: [NewerKey] = []
     /// Buckets that were given the backup's properties.
     package var setBuckets: [ByteBuffer] = []
@@ -43,7 +42,7 @@ package struct RestoreReport: Sendable {
         case failed(ObjectName, GyreError)
     }
 
-    /// - Throws: the error of a key that failed, if the restore cannot continue after it.
+    /// Counts the outcome of one key. Throws that key's error if the restore cannot continue after it.
     mutating func add(_ outcome: Outcome) throws(GyreError) {
         switch outcome {
         case .written: self.written += 1

@@ -59,8 +59,8 @@ final class RestoreRequests: Sendable {
         throw GyreError(.unavailable, "\(BackupError.unexpectedResponse)")
     }
 
-    /// Sends a put. `recordBytes` extends the timeout. It is the size of all siblings of the key, which the coordinator
-    /// sends to the other replicas with each put.
+    /// Sends a put. `recordBytes` is the total size of the key's siblings. It extends the timeout, because the
+    /// coordinator sends all siblings to the other replicas with each put.
     func put(_ put: PutRequest, recordBytes: Int = 0) async throws {
         guard case .stored = try await self.client.call(.put(put), timeout: Self.timeout(forBytes: recordBytes)) else {
             throw GyreError(.unavailable, "\(BackupError.unexpectedResponse)")
@@ -93,7 +93,7 @@ final class RestoreRequests: Sendable {
             overwrites: overwrites)
     }
 
-    /// Runs `body` again if a client has changed the key between its read and its write.
+    /// Runs `body`, which reads and then writes a key. Repeats it if another client changed the key in between.
     func repeatingAfterConflict<Result>(_ body: () async throws -> Result) async throws -> Result {
         for _ in 1..<LoadMode.attemptsMax {
             do { return try await self.withRetries(body) } catch let error as GyreError where error.code == .exists {

@@ -17,8 +17,8 @@ struct Rotation {
     }
 
     private let destination: BackupDestination
-    /// The file name prefixes that this cluster may remove: its ID, and `noOwner`. Files with `noOwner` are written
-    /// only under a `DirectoryLock`, so any cluster may remove them.
+    /// The prefixes of the file names that this cluster may remove: its ID, and `BackupNames.noOwner`. Files with the
+    /// latter prefix are written only under a `DirectoryLock`, so any cluster may remove them.
     private let owners: [String]
     /// The folders of outdated backups, and of backups that were abandoned before they had a receipt.
     private var backups: [String] = []
@@ -103,7 +103,8 @@ struct Rotation {
             } else if backup.name == receipt.backup, backup.name != made.backup,
                 !self.destination.store.isLink(backup.name)
             {
-                // The condition excludes renamed and symlinked backups, which were set aside deliberately.
+                // The condition above excludes renamed and symlinked backups, which the operator has set aside
+                // deliberately.
                 older.append(receipt)
             }
         }

@@ -6,10 +6,10 @@ struct S3Store: BackupStore {
     let isLocal = false
     private let client: S3Client
     private let bucket: String
-    /// Empty, or ends with a slash.
+    /// The prefix of all object keys. It is empty or ends with a slash.
     private let prefix: String
 
-    /// `prefix` has no slash at either end.
+    /// Creates a store. `prefix` must have no slash at either end.
     init(_ client: S3Client, bucket: String, prefix: String) {
         self.client = client
         self.bucket = bucket

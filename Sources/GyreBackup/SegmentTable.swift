@@ -11,11 +11,12 @@ import Synchronization
 final class SegmentTable: Sendable {
     private struct Contents {
         var entries: [SegmentID: RecordEntry] = [:]
-        /// The table has its own file numbers, because in formats 1 to 6 each index has different ones.
+        /// The data files, renumbered for this table, because in formats 1 to 6 each index numbers its files
+        /// differently.
         var files: [Int: Manifest.File] = [:]
     }
 
-    /// The records of some segments. They are read when they are needed, a batch at a time.
+    /// The locations of some segments. Their records are read on demand, a batch at a time.
     struct Selection {
         let destination: BackupDestination
         let files: [Int: Manifest.File]

@@ -44,14 +44,14 @@ package struct StoredBackup: Sendable {
         }
     }
 
-    /// The format that all members of a cluster must read before the backup can be restored into it.
+    /// The format version that all members of a cluster must support before the backup can be restored into it.
     var requiredFormat: FormatVersion {
         if let manifest = self.layout.manifest { return manifest.requiredFormat }
         return self.receipt.format >= 4 ? .segments : self.receipt.format == 3 ? .streams : .first
     }
 
-    /// Returns an earlier backup with more than twice as many keys. If one exists, this backup may have been made after
-    /// a data loss.
+    /// Returns the receipt of an earlier backup of the same cluster that has more than twice as many keys as this one.
+    /// If there is one, this backup may have been made after a data loss.
     func fuller() throws(BackupError) -> BackupReceipt? {
         let found = try self.destination.newest {
             $0.backup < self.receipt.backup && $0.isOf(cluster: self.receipt.cluster, nodes: self.receipt.nodes)
@@ -60,7 +60,8 @@ package struct StoredBackup: Sendable {
         return found?.receipt
     }
 
-    /// A warning for a user who gets this backup by default, if an earlier backup has far more keys.
+    /// Returns a warning if an earlier backup has far more keys than this one. It is meant for a user who did not name
+    /// a backup, and so got the newest.
     package func doubt() throws(BackupError) -> String? {
         guard let fuller = try self.fuller() else { return nil }
         return "the newest backup has only \(countText(self.receipt.keys, "key")), but an earlier backup has "

@@ -107,7 +107,8 @@ struct UserRestore {
             do {
                 if !self.isDry {
                     let (client, wanted) = (self.client, self.wanted)
-                    // A denial means that an earlier attempt succeeded and its response was lost.
+                    // Treat a denial as success: it means that an earlier attempt turned authentication on, and its
+                    // response was lost.
                     _ = try await self.requests.withRetries { try await client.accessUnlessDenied(.setMode(wanted)) }
                 }
                 (self.outcome.mode, self.outcome.isModeSet) = (self.wanted, true)

@@ -19,7 +19,7 @@ final class WatchedSource: BackupSource {
     /// Calls `report` once for each owner that leaves a question unanswered for `timeout`. Runs until the task is cancelled.
     func watch(timeout: Duration, report: (NodeID) -> Void) async {
         var reported: Set<NodeID> = []
-        // The only error is the cancellation.
+        // The sleep throws only if the task is cancelled.
         while (try? await Task.sleep(for: timeout / 5)) != nil {
             for request in self.requests.withLock({ Array($0.values) })
             where ContinuousClock.now - request.sent >= timeout {

@@ -47,8 +47,9 @@ package struct HistoryChecker: Sendable {
         }
     }
 
-    /// Looks for a violation that starts shortly before `blocked`. Refuting a whole history means trying every use of
-    /// its unknown operations, whereas a short suffix is refuted quickly and makes a better counterexample.
+    /// Looks for a violation in the part of the history shortly before `blocked`. To refute a whole history, the search
+    /// must try every placement of its operations with an unknown outcome. A short suffix is refuted quickly, and makes
+    /// a better counterexample.
     private static func refuteSuffix(of group: KeyGroup, before blocked: HistoryOperation, stepsMax: Int)
         -> HistoryFinding?
     {

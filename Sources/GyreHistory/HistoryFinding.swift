@@ -9,7 +9,8 @@ package struct HistoryFinding: Sendable {
         case undecided
     }
 
-    /// The maximum number of operations that a finding shows of each kind: completed, unknown, and older writes.
+    /// The maximum number of operations of each kind in `excerpt`. The kinds are completed operations, those with an
+    /// unknown outcome, and older writes of a value that `blocked` returned.
     package static let shownOperationsMax = 12
 
     package let kind: Kind

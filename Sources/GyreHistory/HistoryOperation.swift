@@ -15,12 +15,12 @@ package struct HistoryOperation: Equatable, Sendable {
         case unknown(isFenced: Bool)
     }
 
-    /// A later write that changes nothing, such as a `DEL` that returns 0, can also keep an operation with an unknown
-    /// outcome from taking effect. This selects the nodes through which such a write counts: none, one or any.
+    /// Determines whether a later write that changes nothing, such as a `DEL` that returns 0, fences an operation with
+    /// an unknown outcome. That depends on which node received the write: no node qualifies, one does, or any does.
     package enum NoOpFence: Hashable, Sendable {
         case noNode
-        /// A plain `SET` leaves no ballot promise on the owners, so only the node that received it knows that it
-        /// failed.
+        /// Only a write through this node fences the operation. A plain `SET` leaves no ballot promise on the owners,
+        /// so only the node that received it knows that it failed.
         case node(Int)
         case anyNode
     }
@@ -28,15 +28,15 @@ package struct HistoryOperation: Equatable, Sendable {
     /// Identifies the client and its node in a counterexample. It does not affect the verdict.
     package var client: String
     package var commands: [HistoryCommand]
-    /// No later than the moment at which the client sent the request.
+    /// The start time. It must be no later than the moment at which the client sent the request.
     package var began: Instant
-    /// No earlier than the moment at which the client received the reply or gave up. An operation precedes another
-    /// only if it ended strictly before the other began.
+    /// The end time. It must be no earlier than the moment at which the client received the reply or gave up. An
+    /// operation precedes another only if it ended strictly before the other began.
     package var ended: Instant
     package var outcome: Outcome
     /// Identifies the process that received the request, for `NoOpFence.node`.
     package var node: Int?
-    /// Applies only if the outcome is `unknown(isFenced: true)`.
+    /// Which writes that change nothing fence this operation. Used only if the outcome is `unknown(isFenced: true)`.
     package var noOpFence = NoOpFence.anyNode
 
     package init(client: String, commands: [HistoryCommand], began: Instant, ended: Instant, outcome: Outcome) {
@@ -81,8 +81,8 @@ package struct HistoryOperation: Equatable, Sendable {
         return write.fencedKeys(under: self.noOpFence).contains(where: self.writtenKeys.contains)
     }
 
-    /// The keys on which this completed operation keeps earlier unknown operations from taking effect, if their
-    /// `noOpFence` is `rule`.
+    /// The keys that this completed operation fences. An earlier operation with an unknown outcome, whose `noOpFence`
+    /// is `rule`, can no longer write them.
     func fencedKeys(under rule: NoOpFence) -> [String] {
         let includesNoOps = rule == .anyNode || rule == self.node.map(NoOpFence.node)
         return zip(self.commands, self.results ?? []).compactMap { command, result in

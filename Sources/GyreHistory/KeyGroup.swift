@@ -4,7 +4,7 @@ import GyreBase
 ///
 /// Linearizability is a local property, so a history is correct if and only if each of its groups is correct.
 struct KeyGroup {
-    /// In ascending order.
+    /// The keys of the group, in ascending order.
     let keys: [String]
     let initialValues: [String: HistoryValue]
     let operations: [HistoryOperation]
@@ -29,7 +29,8 @@ struct KeyGroup {
         }
     }
 
-    /// The history as it was known at `instant`. If it has no valid order, the whole history has none either.
+    /// The history as it was known at `instant`: later operations are dropped, and unfinished ones get an unknown
+    /// outcome. If this history has no valid order, the whole history has none either.
     func truncated(at instant: Instant) -> KeyGroup {
         let operations = self.operations.filter { $0.began <= instant }.map { operation in
             operation.ended > instant ? operation.withUnknownOutcome : operation
@@ -37,7 +38,8 @@ struct KeyGroup {
         return KeyGroup(keys: self.keys, initialValues: self.initialValues, operations: operations.filter(\.isRelevant))
     }
 
-    /// The completed operations that ended before `instant` and determine the values of all keys, latest first.
+    /// Returns the *anchors* that ended before `instant`, latest first. An anchor is a completed operation whose
+    /// results reveal the values of all keys, so a search can start from it.
     func anchors(before instant: Instant) -> [HistoryOperation] {
         let anchors = self.operations.filter { $0.ended < instant && self.values(after: $0) != nil }
         return anchors.sorted { $0.ended > $1.ended }
@@ -59,7 +61,8 @@ struct KeyGroup {
         return KeyGroup(keys: self.keys, initialValues: values, operations: operations.filter(\.isRelevant))
     }
 
-    /// The values of the keys that exist after `operation`, if its results determine all keys.
+    /// The values of the existing keys right after `operation`. Nil unless its results reveal the state of every key in
+    /// the group.
     private func values(after operation: HistoryOperation) -> [String: HistoryValue]? {
         guard let results = operation.results else { return nil }
         var known: [String: HistoryValue?] = [:]

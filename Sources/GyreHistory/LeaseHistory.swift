@@ -7,10 +7,10 @@ package struct LeaseHistory: Sendable {
         let request: LeaseRequest
         var operation: HistoryOperation
 
-        /// The latest moment at which a node can have run the request. Without a reply, there is no such limit.
+        /// The latest moment at which a node can have run the request. Nil if it may still run at any time.
         var ranBy: Instant? { self.operation.outcome == .unknown(isFenced: false) ? nil : self.operation.ended }
 
-        /// Whether the request found no key and left none.
+        /// Whether the request found that the key did not exist, and did not create it.
         var foundNothing: Bool {
             if case .acquire = self.request.kind { return false }
             return self.operation.results == [.null] || self.operation.results == [.integer(0)]
@@ -35,7 +35,7 @@ package struct LeaseHistory: Sendable {
     private let clockError: TimeSpan
     private var entries: [Entry] = []
 
-    /// `clockError` is the most by which the cluster time can differ between two nodes.
+    /// `clockError` is the maximum difference in cluster time between two nodes.
     package init(clockError: TimeSpan) { self.clockError = clockError }
 
     /// Adds a request that is about to be sent, and returns its index. Its outcome is unknown until it ends.

@@ -69,7 +69,7 @@ package struct LeaseRequest: Sendable {
         }
     }
 
-    /// Translates the reply to `words` into the result of `command`.
+    /// Converts the server's reply to `words` into the result that the checker expects for `command`.
     func result(for reply: HistoryResult) -> HistoryResult {
         switch (self.kind, reply) {
         case (.renew, .integer(0)): .null

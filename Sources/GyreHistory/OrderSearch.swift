@@ -10,15 +10,16 @@ import HeapModule
 struct OrderSearch {
     enum Result {
         case found
-        /// No order exists. No valid prefix contains this operation and all that ended before it.
+        /// No valid order exists. `blocked` is the first operation, by end time, that the search could not place.
         case impossible(blocked: HistoryOperation)
-        /// The search reached its limit before it found a prefix with this operation and all that ended before it.
+        /// The search reached its step limit. `blocked` is the first operation, by end time, that it had not placed
+        /// yet.
         case gaveUp(blocked: HistoryOperation)
     }
 
-    /// The completed operations of a prefix, and the values that the prefix leaves.
+    /// The completed operations that a prefix contains, and the values of the keys after that prefix.
     private struct Position: Hashable {
-        /// All completed operations below this index are in the prefix, and this one is not.
+        /// The index of the first completed operation that is not in the prefix.
         var frontier = 0
         /// The completed operations above `frontier` that are in the prefix, in ascending order.
         var ahead: [Int] = []
@@ -43,8 +44,8 @@ struct OrderSearch {
         }
     }
 
-    /// A completed operation adds 1 to a prefix's score, and an unknown operation subtracts this. The value affects
-    /// only the speed of the search.
+    /// The amount by which an operation with an unknown outcome lowers a prefix's score. A completed operation raises
+    /// the score by 1. The value affects only the speed of the search.
     private static let unknownPenalty = 4
 
     private let plan: SearchPlan
@@ -55,7 +56,7 @@ struct OrderSearch {
     private var furthestFrontier = 0
     /// The value of `stepCount` when `furthestFrontier` last advanced.
     private var stepCountAtAdvance = 0
-    /// A step tries one operation or compares two prefixes.
+    /// The number of steps taken. A step tries one operation or compares two prefixes.
     private(set) var stepCount = 0
 
     init(_ group: KeyGroup) {
@@ -97,7 +98,8 @@ struct OrderSearch {
             }
             successors.append(successor)
         }
-        // Among equal scores the last prefix is extended first, and the operation that ended first is the best guess.
+        // Queue the successors in reverse. Among equal scores, the last one queued is extended first, and the operation
+        // that ended first is the most likely to come next.
         for successor in successors.reversed() { self.visit(successor) }
         if !self.plan.unknownClasses.isEmpty {
             let score = prefix.score - Self.unknownPenalty

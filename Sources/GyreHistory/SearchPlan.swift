@@ -3,7 +3,7 @@ import GyreBase
 
 /// The operations of a group of keys, indexed for `OrderSearch`.
 struct SearchPlan {
-    /// A command whose key is an index into the values of the group.
+    /// A command whose key is replaced by `slot`, the key's index in the group.
     struct Step: Hashable {
         let slot: Int
         let action: HistoryCommand.Action
@@ -24,12 +24,13 @@ struct SearchPlan {
     /// only the first member that can still take effect.
     struct UnknownClass {
         let steps: [Step]
-        /// Ordered so that a later write rules out a member no later than the members after it.
+        /// The operations of the class. They are ordered so that a write which fences one member also fences all
+        /// earlier members.
         var members: [(number: Int, began: Instant)] = []
     }
 
     let initialValues: [HistoryValue?]
-    /// In the order in which they ended.
+    /// The completed operations, sorted by end time.
     private(set) var completed: [Completed] = []
     private(set) var unknownClasses: [UnknownClass] = []
 

@@ -53,7 +53,7 @@ extension HistoryCommand.Action {
         }
     }
 
-    /// Whether the command writes its key for some value of the key.
+    /// Whether the command can write its key. Whether it does may depend on the key's value.
     var mayWrite: Bool {
         switch self {
         case .get, .range, .require, .exists: false

@@ -1,7 +1,8 @@
 /// Replaces all values that no client has seen with one placeholder.
 ///
 /// No reply distinguishes such values, so the verdict stays the same. Most writes with an unknown outcome never take
-/// effect. This makes them equal, and the search then tries one of them instead of every subset.
+/// effect, so their values are never seen. The placeholder makes these writes identical, and the search then tries one
+/// of them instead of every subset.
 struct UnobservedValues {
     private var observed: Set<String> = []
     /// An integer in one of these keys can be observed indirectly, through the result of an addition.

@@ -59,8 +59,8 @@ extension SimWorld {
     /// Starts all nodes and waits until they agree on the ring.
     func boot() throws(Violation) {
         for index in self.members.map(\.index) {
-            // Start the seeds promptly. Nodes without a responding seed form their own cluster, and their acknowledged
-            // writes are hidden when the clusters meet.
+            // Start the seeds promptly. A node that reaches no seed forms its own cluster, and the writes that it
+            // acknowledges become unreadable when the two clusters merge.
             let isSeed = index == 0 || index == self.plan.nodeCount - 1
             let most = self.plan.opensEarly && isSeed ? 300 : self.plan.startSpread.wholeMilliseconds
             self.queue.schedule(.start(node: index), after: .milliseconds(self.random.within(0...most)))
@@ -201,7 +201,7 @@ extension SimWorld {
         } && members.allSatisfy { $0.incarnation?.node.isRingSettled ?? false }
     }
 
-    /// Reads every key from all its replicas through each of the `finalReaders`, which lets read repair run there.
+    /// Reads every key with R = N through each of the `finalReaders`, which also triggers read repair.
     private func readEverything() throws(Violation) {
         let reads = UInt8(min(self.replicas, self.members.count))
         self.finalReads = (0, 0)

@@ -22,8 +22,8 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case replicas
     /// Nodes start at an older format and are restarted one by one with the newest. Sometimes one is rolled back.
     case upgrade
-    /// Processes are paused for up to several seconds while their clocks keep running. The mixed workload lacks this
-    /// family.
+    /// Processes are paused for up to several seconds while their clocks keep running. The mixed workload does not
+    /// support this family.
     case pause
     /// Every sync of one disk is slow for a while.
     case slowDisk = "slow-disk"
@@ -35,7 +35,8 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case repeatedPause = "repeated-pause"
     /// A node stays down for up to several minutes.
     case absence
-    /// Two clusters swap addresses, are founded, wiped and upgraded. These runs have their own world and draw their own faults.
+    /// Two clusters are founded, wiped and upgraded, and their nodes swap addresses. These runs use `IdentityWorld`,
+    /// and choose their other faults themselves.
     case addresses
 
     /// The families that every workload can combine in one run. `--faults all` names these.
@@ -90,14 +91,15 @@ package struct SimulationOptions: Hashable, Sendable {
     package var faults: Set<FaultClass>
     /// A bug to inject, to prove that the checkers detect it.
     package var plantedBug: PlantedBug?
-    /// The format at which all nodes start. If it is nil, they start at the newest, or at a drawn one in a run with an upgrade.
+    /// The format at which all nodes start. If it is nil, they start at the newest format, or at a random older one in
+    /// a run with an upgrade.
     package var format: FormatVersion?
     package var workload = WorkloadKind.mixed
     /// The key whose messages and disk operations are traced.
     package var tracedKey: String?
 
-    /// Whether all fault families are enabled. The disruptive ones then occur in only some runs. The sickness families
-    /// are ignored here, so that a recorded list of all other families still reproduces its runs.
+    /// Whether all fault families are enabled, in which case the disruptive ones occur in only some runs. The families
+    /// in `ofSickness` need not be enabled, so that a recorded `--faults` list without them still reproduces its runs.
     var hasAllFaults: Bool {
         FaultClass.ofOneCluster.allSatisfy { self.faults.contains($0) || FaultClass.ofSickness.contains($0) }
     }
@@ -151,9 +153,9 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case counted
     /// Members were added to and removed from a collection, and its final contents were correct.
     case gathered
-    /// A collection was a journal at the end.
+    /// A collection was stored as a journal at the end of the run.
     case appended
-    /// A string was a journal at the end, and had all acknowledged writes.
+    /// A string was stored as a journal at the end of the run, and had all acknowledged writes.
     case patched
     /// A client popped an element from a queue.
     case popped
@@ -165,7 +167,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case audited
     /// A transaction needed recovery.
     case recovered
-    /// A write missed its quorum after it had begun.
+    /// A write had begun but did not reach its quorum, so its outcome was unknown.
     case writeUnknown
     /// An operation was refused because too few replicas could be reached.
     case unavailable
@@ -175,7 +177,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case tombstoneRead
     /// A put used a context that was not the newest its client had.
     case staleContextUsed
-    /// A client sent one operation again.
+    /// A client retried an operation.
     case retried
     /// A node sent a record to a stale replica.
     case readRepaired
@@ -200,7 +202,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case dotLost
     /// A wall clock jumped back.
     case clockJumpedBack
-    /// A node reported which clock is wrong.
+    /// A node reported that a particular node's clock is wrong.
     case clockNamed
     /// A record was corrupted on disk.
     case recordRotted
@@ -214,15 +216,15 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case diskRefilled
     /// A hint was made durable.
     case hintKept
-    /// A hint was dropped after its owner had it.
+    /// A hint was dropped after it had been delivered.
     case hintDelivered
     /// A hint was refused because the store of hints was full.
     case hintsFull
-    /// An exchange fetched records that were missing or different.
+    /// Anti-entropy fetched records that were missing or different.
     case exchangeFetched
-    /// An exchange copied a partition for which its node had no data.
+    /// Anti-entropy copied a whole partition to a node that had no data for it.
     case exchangeCopied
-    /// An exchange sent records that were missing or different.
+    /// Anti-entropy sent records that were missing or different.
     case exchangeSent
     /// A fallback node coordinated a write.
     case standInCoordinated
@@ -278,7 +280,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case directoryWiped
     /// A wiped node without seeds gave up the empty cluster that it had founded.
     case unusedClusterGivenUp
-    /// A node with a mistyped seed waited, and named that seed.
+    /// A node with a mistyped seed kept waiting, and reported which seed it was waiting for.
     case seedAwaited
     /// An operator switched a Redis database between strict mode and available mode.
     case modeSwitched
@@ -326,7 +328,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case backupChecked
     /// A backup was checked although a node took no part in its cut.
     case backupWithoutNode
-    /// A backup was checked although one node's view failed while it was being read.
+    /// A backup was checked although one node's snapshot failed while it was being read.
     case backupLostView
     /// A backup warned that it may not be consistent.
     case backupWarned
@@ -334,7 +336,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case backupOfHints
     /// A backup applied the prepared tail of a journal.
     case backupOfPreparedTail
-    /// A backup read the records of a partition that its node no longer owns.
+    /// A backup read a partition from a node that no longer owned it.
     case backupOfFormerOwner
     /// A backup that was checked had a list with segments.
     case backupOfLongList

@@ -25,7 +25,7 @@ struct SimulationPlan: Sendable {
     var writes = 2
     /// The values of N that operators may request, including the initial one. Empty if N never changes.
     var replicaChoices: [Int] = []
-    /// Whether nodes are started without R and W, so that these follow N.
+    /// Whether nodes are started without explicit R and W, so that both are always a majority of N.
     var hasDefaultQuorum = false
     /// Q, the number of partitions.
     var partitionCount = 16
@@ -57,7 +57,7 @@ struct SimulationPlan: Sendable {
     var hintBytesMax: UInt64 = 1 << 30
     /// Whether hints remain for seconds after their target has returned.
     var deliversHintsSlowly = false
-    /// The limits of collections in strict buckets.
+    /// The size limits of collections in strict buckets.
     var collectionLimits = CollectionLimits.large
     /// How often each partition is compared with its other owners.
     var exchangeInterval = TimeSpan.seconds(10)
@@ -91,8 +91,7 @@ struct SimulationPlan: Sendable {
     var clears = false
     /// The maximum downtime of a crashed node, in milliseconds. In long runs it can be minutes.
     var absenceMost: Int64 = 5_000
-    /// Whether tombstones are collected. `deletion` uses small batches, so that each round continues where another left
-    /// off.
+    /// Whether tombstones are collected. `deletion` configures small batches, so that collection takes several rounds.
     var collects = true
     var deletion = DeletionOptions()
     /// The format at which all nodes start.
@@ -104,13 +103,13 @@ struct SimulationPlan: Sendable {
     var network = 0
     /// Whether anti-entropy compares partitions periodically, without a trigger.
     var comparesInRounds = true
-    /// Whether a refused hint leads to a comparison.
+    /// Whether a refused hint triggers an anti-entropy comparison.
     var comparesMissedWrites = true
     /// The number of dots that a node leases at once. It is small, so that leases are renewed within a run.
     var leaseBlock: UInt64 = 64
-    /// Whether the nodes ignore the limits and intervals of this plan, and use those of a server without options.
+    /// Whether the nodes use the server's default limits and intervals instead of those in this plan.
     var usesServerDefaults = false
-    /// Whether the messages of the Redis layer arrive in the order in which they were sent, as they do over TCP.
+    /// Whether pub/sub messages between nodes arrive in the order in which they were sent, as they do over TCP.
     var keepsPublishOrder = false
 
     /// The number of machines, including spares.
@@ -218,7 +217,7 @@ struct SimulationPlan: Sendable {
         guard random.chance(1, in: 4) else { return }
         self.ringChange.settleDelay = .milliseconds(random.within(0...50))
         self.ringChange.proposalDelay = .milliseconds(random.within(0...20))
-        // Throttle the transfer, so that other events occur between its pages.
+        // Throttle the transfer of partitions, so that other events occur between its pages.
         self.ringChange.fetchRate = 2_000
         self.ringChange.fetchRateOfSeveral = 2_000
     }
@@ -238,8 +237,8 @@ struct SimulationPlan: Sendable {
         if options.faults.isSubset(of: [.membership, .replicas]), random.chance(1, in: 2) {
             self.isGentle = true
             self.armedSteps = []
-            // Lease many dots at once. No write may be refused in a gentle run, but a small lease can run out during
-            // one slow sync.
+            // Lease many dots at once. No write may be refused if `isGentle` is set, but a small lease can run out
+            // during one slow sync.
             self.leaseBlock = 4_096
         } else if self.armedSteps.isEmpty {
             let steps = RingStep.allCases.shuffled(using: &random)

@@ -18,7 +18,7 @@ final class BackupClients {
     static let jobCount = 24
     static let lists = ["jobs:a", "jobs:b", "jobs:c"]
     private static let clientCount = 3
-    /// When there are more deletable notes than this, the oldest is deleted.
+    /// When more than this many `Note` keys are waiting to be deleted, the oldest is deleted.
     private static let deletableNotesMax = 12
     /// One in this many notes is never deleted, so every later backup must contain it.
     private static let keptOdds = 3

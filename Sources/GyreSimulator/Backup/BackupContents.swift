@@ -24,8 +24,8 @@ struct BackupContents {
 
     /// Checks the backup. `began` is the start time of its last cut attempt.
     func check(against clients: BackupClients, began: Instant) throws(Violation) {
-        // The backup must contain every write that was acknowledged before the cut began, or before any write in the
-        // backup began.
+        // The backup must contain every write acknowledged before `horizon`. That is the start of the cut or, if later,
+        // the start of the newest write that the backup contains.
         var horizon = began
         for (number, note) in clients.notes.enumerated() where self.version(BackupClients.noteKey(number)) != nil {
             horizon = max(horizon, note.began)

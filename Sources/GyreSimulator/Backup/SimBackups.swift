@@ -24,7 +24,8 @@ final class SimBackups {
     private var retries = CutRetries()
     private var began = Instant.start
     private var attemptBegan = Instant.start
-    /// The machine that relays all requests of this backup, as with `admin.sock`.
+    /// The machine that relays all requests of this backup, as a node does for a client on `admin.sock`. Nil if
+    /// requests go directly to each node.
     private var relay: SimNode?
 
     init(_ world: SimWorld, _ clients: BackupClients, random: SeededRandom) {

@@ -92,7 +92,7 @@ final class SimCutReader {
     }
 
     /// Reuses the previous backup's records in the Merkle leaves that match the owner's hashes in `sums`. Returns the
-    /// other leaves.
+    /// indices of the leaves that differ.
     ///
     /// The owner's tree may be older than its view, so the result mixes two points in time, as an incremental backup
     /// does.
@@ -108,7 +108,8 @@ final class SimCutReader {
         return changed
     }
 
-    /// Merges an owner's records in these leaves, or in all leaves if it has no hash tree.
+    /// Reads a partition from the owner at index `place`, and merges the records that fall into `leaves`. If `leaves`
+    /// is nil, merges all records.
     private func list(_ partition: Int, at place: Int, leaves: Set<Int>?, after: ObjectName?) {
         let tokens = self.shape.tokens(of: partition)
         let question = ExchangeQuestion.objects(first: tokens.lowerBound, last: tokens.upperBound, after: after)

@@ -40,8 +40,8 @@ extension SimulationPlan {
         if options.plantedBug == .backupWithoutHints { self.sharpenHints() }
     }
 
-    /// Tunes the plan to expose `backupWithoutHints`. Only writes that fallback nodes have acknowledged depend on
-    /// hints.
+    /// Tunes the plan to expose `backupWithoutHints`. That bug loses only writes that fallback nodes have acknowledged,
+    /// so the plan needs such writes.
     private mutating func sharpenHints() {
         self.nodeCount = max(6, self.nodeCount)
         self.replicas = 3
@@ -100,8 +100,8 @@ extension SimWorld {
         }
     }
 
-    /// Schedules a fault at a random node within `span`, in one of `odds` calls. Faults at random times would seldom
-    /// coincide with a cut.
+    /// With a probability of 1 in `odds`, schedules a fault at a random node within `span`. Faults at random times
+    /// would seldom coincide with a cut.
     func strikeDuringBackup(within span: TimeSpan, odds: UInt64) {
         let families = self.plan.faults.filter { [.crash, .power, .pause, .network].contains($0) }
         guard self.injectsFaults, self.faultRandom.chance(1, in: odds),

@@ -160,14 +160,14 @@ struct KeyHistory: Sendable {
         }
     }
 
-    /// Whether both writes have ballots and the first has the higher one. It then replaces the second without having
-    /// seen it.
+    /// Whether the write at index `new` has a higher ballot than the write at `old`, and so replaces it without having
+    /// seen it. False unless both have ballots.
     func outranks(_ new: Int, _ old: Int) -> Bool {
         guard let higher = self.entries[new].proposal, let lower = self.entries[old].proposal else { return false }
         return higher.ballot > lower.ballot
     }
 
-    /// Whether `record` has seen the write at `index`, or a write that replaces it by its ballot.
+    /// Whether `record` has seen either the write at `index` or a write with a higher ballot.
     func isAccountedFor(_ index: Int, in record: NaiveRecord) -> Bool {
         record.seen.contains(index) || record.seen.contains { self.outranks($0, index) }
     }
@@ -288,7 +288,7 @@ struct KeyHistory: Sendable {
     /// The writes that no replica is required to have.
     var forgotten: BitSet { self.vanished }
 
-    /// Whether two records are equal, ignoring vanished writes.
+    /// Whether two records are equal, ignoring the writes in `vanished`.
     func agree(_ a: NaiveRecord, _ b: NaiveRecord) -> Bool {
         if a == b { return true }
         return a.unmarked == b.unmarked && a.pinned == b.pinned && a.ballot == b.ballot
@@ -311,7 +311,7 @@ struct KeyHistory: Sendable {
             }
             let removers = entry.removers.subtracting(vanished).intersection(record.seen)
             if live.contains(index) {
-                // A write that was dropped supersedes nothing.
+                // A superseding write does not count if a higher ballot may have dropped it.
                 guard removers.contains(where: { live.contains($0) || !self.mayBeDropped($0, from: record) }) else {
                     continue
                 }

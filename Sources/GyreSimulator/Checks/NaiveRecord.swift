@@ -3,16 +3,16 @@ import GyreCausality
 
 /// A record represented as sets of writes instead of version vectors. It is the reference model for `Siblings`.
 struct NaiveRecord: Hashable, Sendable {
-    /// The writes that were made without a ballot. They are shown until another write supersedes them.
+    /// The writes that were made without a ballot. They stay live until another write supersedes them.
     var unmarked = BitSet()
-    /// The writes that were proposed under `ballot`. They are shown until a higher ballot drops them.
+    /// The writes that were proposed under `ballot`. They stay live until a higher ballot drops them.
     var pinned = BitSet()
     /// All writes that the record has seen, including the live ones.
     var seen = BitSet()
     /// The highest ballot of a strict key, and zero for all other keys.
     var ballot = WriteBallot.zero
 
-    /// The writes whose values are shown.
+    /// The writes whose values a read returns.
     var live: BitSet { self.pinned.isEmpty ? self.unmarked : self.unmarked.union(self.pinned) }
 
     /// Merges another record into this one. A value in `unmarked` is kept unless the other record has seen it and no

@@ -18,19 +18,19 @@ struct Oracle: Sendable {
     private var unsynced: [[(place: Place, batch: Int, dot: Dot?)]]
     /// Every dot ever issued.
     private var issued: Set<Dot> = []
-    /// Records which incarnation of which node has applied each write.
+    /// Each write that was applied, with the node and incarnation that applied it.
     private var applied: Set<Application> = []
     /// For each write, how many times its client has delivered it to a running node.
     private var sent: [UInt64: Int] = [:]
-    /// The number of `Moment` replies so far. `momentsBefore` has this count for the time when each write was first
-    /// sent.
+    /// The number of `Moment` replies so far. `momentsBefore` maps each write to the value of this count when the write
+    /// was first sent.
     private(set) var momentsTold = 0
     private(set) var momentsBefore: [UInt64: Int] = [:]
-    /// Whether clears are checked. This requires that all deletes come from clears, and that no clock is wrong by days,
-    /// because a clear judges the versions of unreachable nodes by their timestamps.
+    /// Whether clears are checked. This requires that all deletes come from clears. It also requires that no clock is
+    /// wrong by days, because a clear uses timestamps to decide about the writes of unreachable nodes.
     var judgesClears = false
 
-    /// A key's record among the objects of a node, or among its hints for `target`.
+    /// Identifies a key's record on a node: its replica if `target` is nil, or else its hint for `target`.
     private struct Place: Hashable {
         let key: Int
         let target: NodeID?
@@ -430,7 +430,7 @@ struct Oracle: Sendable {
                 && !others.contains { $0.context.covers(entry.dot) }
         }.map(\.element)
         for entry in gone { self.keys[key].goWithDisk(entry.dot) }
-        // If only the lost record had a delete, the other copies may bring the value back.
+        // Keep only the deletes that another copy has. If only the lost record had a delete, the value may come back.
         var deleted = BitSet()
         for index in self.keys[key].deletedForGood {
             let dot = self.keys[key].entries[index].dot

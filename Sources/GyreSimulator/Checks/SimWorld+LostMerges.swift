@@ -12,7 +12,7 @@ extension SimWorld {
         self.marks[.powerCutLostMerge, default: 0] += 1
         var prepared: Set<ObjectName> = []
         for (key, value) in self.nodes[index].disk.engine.recovered.transactions {
-            // Skip an unreadable entry. If its records were lost, the check below reports them.
+            // Skip an unreadable entry. If one of its merges was undone, the check below reports that.
             guard let stored = try? TransactionRecord.read(key: key, value: value) else { continue }
             if case .entry(_, _, let records) = stored.record { prepared.formUnion(records.map(\.name)) }
         }

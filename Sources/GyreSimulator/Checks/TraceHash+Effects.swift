@@ -69,7 +69,7 @@ extension TraceHash {
         }
     }
 
-    /// Adds the number of a case and its values.
+    /// Adds `kind`, a number that identifies an enum case, and up to three of its associated values.
     mutating func record(_ kind: UInt64, _ first: UInt64, _ second: UInt64 = 0, _ third: UInt64 = 0) {
         self.record(kind)
         self.record(first)

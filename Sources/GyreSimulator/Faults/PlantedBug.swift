@@ -21,13 +21,13 @@
 package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     /// The disk acknowledges a write before syncing it.
     case acknowledgeBeforeSync
-    /// The disk forgets the counter lease over a restart, while the node keeps its identity.
+    /// A restarted node forgets which dots it has leased but keeps its identity, so it issues the same dots again.
     case reissueDot
     /// A merge keeps the record with the later wall time.
     case mergeByTime
     /// A read returns fewer siblings than its context covers.
     case contextTooWide
-    /// A put does not supersede all that its context covers.
+    /// A put fails to supersede some of the writes that its causal context covers.
     case contextTooNarrow
     /// Read repair overwrites the replica's record instead of merging with it.
     case readRepairWritesLoser
@@ -45,7 +45,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case readBeforeSync
     /// A hint is acknowledged when it is written, not when it is synced.
     case countHintInMemory
-    /// A full hint store acknowledges a hint without storing it.
+    /// A hint store that is full acknowledges a hint without storing it.
     case dropHintAtCap
     /// Hints are removed when they are sent, not when they are acknowledged.
     case dropHintBeforeAck
@@ -82,7 +82,8 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case recoverToAbort
     /// A transaction's decision is forgotten before all participants have the outcome.
     case forgetBeforeDone
-    /// The removal of a prepared entry survives a power cut, and the unsynced merge before it does not.
+    /// After a power cut, a transaction's prepared entry is gone, but the unsynced merge that preceded its removal is
+    /// lost.
     case removalOvertakesMerge
     /// A write that was forwarded to an owner is forwarded again over the next connection.
     case forwardAgain
@@ -117,7 +118,8 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case linkWithoutMarker
     /// The position in the change log advances when a record is sent, instead of when W disks have it.
     case passBeforeMerged
-    /// The position in the change log advances past a missing record, and no comparison makes up for it.
+    /// The position in the change log advances past a missing record, and no anti-entropy comparison sends that record
+    /// later.
     case passMissingRecord
     /// A node that is not upgraded yet announces that it supports the newest format.
     case overstateFormat
@@ -125,11 +127,11 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case foundAfterTimeout
     /// Half of the seeds suffice to found a cluster.
     case foundWithHalfOfSeeds
-    /// A founder ignores its own seeds if the seeds of another founder have answered.
+    /// A founder does not wait for its own seeds if the seeds of another founder have responded.
     case countSeedsOfProposerOnly
     /// A founder syncs the proposed cluster ID when it first reports progress, while the proposal can still change.
     case storeIDWithFirstMark
-    /// Clients are served as soon as the founders are agreed, before they have the ID.
+    /// A node serves clients as soon as the founders are agreed, before it has the cluster ID.
     case serveBeforeCommit
     /// A founder does not adopt the cluster ID that it proposed, even from a peer that has synced that ID.
     case ignoreIDOfOwnProposal
@@ -147,7 +149,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case loseIDWithStore
     /// A wiped node without seeds does not rejoin its former cluster.
     case keepIDOfUnusedNode
-    /// A wiped node without seeds returns to its cluster although it has taken writes since.
+    /// A wiped node without seeds rejoins its former cluster although it has accepted writes in a cluster of its own.
     case giveUpIDDespiteData
     /// An unused node without seeds joins any cluster that dials it.
     case rejoinUnderAnyName
@@ -163,11 +165,11 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case ignorePromise
     /// Releasing a lock also withdraws the owner's promise, although the lock holder has proposed a record.
     case withdrawAfterProposal
-    /// An owner that stores a higher ballot acknowledges a locked write.
+    /// An owner acknowledges a locked write although it stores a record with a higher ballot.
     case countSuperseded
     /// An owner that has promised a higher ballot acknowledges a write.
     case countBelowPromise
-    /// A plain `SET` that an owner has refused counts as overwritten.
+    /// A plain `SET` that an owner has refused is treated as if it had succeeded and then been overwritten.
     case countRefusedSet
     /// `GET` returns the record with the higher ballot although only one owner has it.
     case readUnconfirmed
@@ -181,7 +183,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case repeatAfterOneRefusal
     /// A plain `SET` runs again although an owner has seen its value.
     case repeatIfSeen
-    /// A forwarded `SET` gets its ballot when it arrives.
+    /// A forwarded `SET` gets a new ballot when it arrives, instead of keeping the one that its sender chose.
     case ballotOnArrival
     /// An owner acknowledges a write without waiting for a prepared transaction.
     case acceptWhilePrepared
@@ -191,7 +193,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case withdrawEarlierPromises
     /// A plain `SET` runs again although an owner has only promised a higher ballot.
     case repeatIfPromised
-    /// The coordinator of a plain `SET` does not keep its own lock.
+    /// The coordinator of a plain `SET` releases its local lock on the key before the write has finished.
     case setWithoutOwnLock
     /// An owner that lists a tombstone for removal forgets its ballot, and so still accepts lower ballots.
     case forgetTombstoneBallot
@@ -205,7 +207,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case storeWithoutLock
     /// The writes of a pipeline start at once, as if each had its own connection.
     case overlapPipeline
-    /// During a backup cut, a node resumes writes as soon as its own view is open.
+    /// During a backup cut, a node resumes writes as soon as it has taken its snapshot, without waiting to be released.
     case resumeBeforeRelease
     /// A backup leaves out the prepared records of committed transactions.
     case backupWithoutPrepared

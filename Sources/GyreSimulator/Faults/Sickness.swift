@@ -34,7 +34,8 @@ enum Sickness: Hashable, Sendable {
         }
     }
 
-    /// The range of durations in a random run. Some are long enough for the node to report a fault.
+    /// How long this sickness may last in a random run, in milliseconds. Some durations are long enough for the node to
+    /// report a health fault.
     var millisecondsRange: ClosedRange<Int64> { self == .absence ? 10_000...600_000 : 500...25_000 }
 }
 

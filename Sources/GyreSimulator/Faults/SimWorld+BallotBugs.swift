@@ -13,7 +13,7 @@ struct BallotBugState {
         let tag: UInt64
     }
 
-    /// The nodes that ignore their promises, because the last lock holder has withdrawn from them.
+    /// The nodes that ignore all their promises, for the injected bug `withdrawEarlierPromises`.
     var nodesWithoutPromises: Set<Int> = []
     /// Maps each disguised exchange request, as its recipient sees it, to the node that really sent it.
     var disguisedExchanges: [Exchange: Int] = [:]
@@ -61,7 +61,7 @@ extension SimWorld {
         }
     }
 
-    /// Gives a node a message that machine `from` has sent under the identity `sender`.
+    /// Delivers a message from machine `from`, whose node ID was `sender`, and applies any injected ballot bug.
     func receive(_ message: PeerMessage, from: Int, as sender: NodeID, at to: Int) throws(Violation) {
         var message = message
         var sender = sender

@@ -5,7 +5,8 @@ import GyreStorage
 
 /// Injected bugs in tombstone collection. Those of the disk are in `SimDisk`.
 extension SimWorld {
-    /// Forges premature replies from other nodes when a node is told to finish its operations in flight.
+    /// Injects the bugs that end a collection round early. When a node is told to finish its operations in flight, this
+    /// forges the messages that report completion.
     func forgeAnswers(to message: PeerMessage, from leader: Int, at index: Int) throws(Violation) {
         guard let bug = self.options.plantedBug, case .tombstones(.finishFor(let round, _)) = message else { return }
         let others = self.members.map(\.index).filter { $0 != index }

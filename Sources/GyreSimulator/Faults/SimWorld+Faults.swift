@@ -123,7 +123,8 @@ extension SimWorld {
         self.mark(.recordRotted)
     }
 
-    /// Flips one bit in a node's record of a key. No other node may lose data in this run.
+    /// Flips one bit in a node's record of a key. That node becomes the `victim`, so no other disk is damaged in this
+    /// run.
     func rot(_ key: Int, at index: Int, bit: UInt64) throws(Violation) {
         self.victim = index
         try self.loseRecord(of: key, at: index, withHints: false)

@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 
-/// Paused processes and stalled disks, and the faults that the strict workload aims at a request.
+/// Paused processes, stalled disks, and the faults that the strict workload injects during a request.
 extension SimWorld {
     /// Stops the process of a node as `SIGSTOP` does. Its clocks keep running and its connections stay open.
     func pause(_ index: Int, for span: TimeSpan? = nil) {
@@ -70,7 +70,8 @@ extension SimWorld {
             self.faultRandom.chance(1, in: strict.interruptionOdds)
         else { return }
         let timeout = strict.requestTimeout.wholeMilliseconds
-        // A locked write waits for about two seconds, whatever the timeout of its request.
+        // A locked write waits about two seconds regardless of its request's timeout, so withhold it for at least about
+        // that long.
         let milliseconds = isLocked && strict.outlastsLeases ? 1_900...4_200 : timeout / 4...timeout + 250
         let losesAnswers = self.faultRandom.chance(1, in: 4)
         for other in self.members where other.index != index {
@@ -103,7 +104,7 @@ extension SimWorld {
         }
     }
 
-    /// Draws a stall that is much shorter than the request timeout, about as long, or longer.
+    /// Draws the duration of a stall: up to 30 ms, up to the request timeout, or up to three times that timeout.
     private func drawStall() -> TimeSpan {
         let timeout = self.plan.strict?.requestTimeout.wholeMilliseconds ?? Self.requestTimeout.wholeMilliseconds
         let longest = [30, timeout, 3 * timeout][Int(self.faultRandom.below(3))]

@@ -6,7 +6,7 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Injected bugs between a node and its world. Those of the disk are in `SimDisk`.
+/// Injected bugs that alter messages and responses. Those that alter disk requests are in `SimDisk`.
 extension SimWorld {
     /// A message that is delivered to a substitute node, which replies in the name of the intended one.
     struct Redirection {
@@ -14,7 +14,7 @@ extension SimWorld {
         let substitute: Int
         /// The intended recipient.
         let original: NodeID
-        /// Whether the substitute also gets, and answers, the same message for itself.
+        /// Whether the substitute is also an intended recipient, and so replies twice.
         let answersForBoth: Bool
         /// The number of replies so far.
         var answers = 0
@@ -22,7 +22,7 @@ extension SimWorld {
 
     /// Identifies a message that awaits a reply.
     struct RedirectionKey: Hashable {
-        /// The asking node.
+        /// The index of the node that sent the request.
         let node: Int
         /// The tag of the request.
         let tag: UInt64

@@ -5,7 +5,8 @@ extension SimWorld {
     /// Gives a random member a `Sickness` for a while, unless too many members already have one.
     func strikeWithSickness(_ family: FaultClass) throws(Violation) {
         let sickness = Sickness(family, random: &self.faultRandom)
-        // Absences are counted separately, because they last so long that they would displace everything else.
+        // Absences have their own limit. They last so long that they would otherwise leave no room for other
+        // sicknesses.
         let isAbsence = sickness == .absence
         let limit = isAbsence ? max(1, self.plan.nodeCount / 25) : max(2, self.plan.nodeCount / 5)
         let sickCount = self.members.count { $0.sickness != nil && ($0.sickness == .absence) == isAbsence }
@@ -73,7 +74,7 @@ extension SimWorld {
         self.queue.schedule(.pauseAgain(node: index, episode: machine.sicknessEpisode), after: period)
     }
 
-    /// Defers an event until the cure if it is an operation of a hung disk.
+    /// Defers an event of a hung disk until that disk is cured. Returns true if the event was deferred.
     func hangs(_ event: WorldEvent) -> Bool {
         let machine: SimNode
         switch event {

@@ -13,7 +13,7 @@ extension SimWorld {
         let candidates = running.filter { $0.format != format && $0.diskFormat <= format }
         guard let machine = candidates.randomElement(using: &self.upgradeRandom) else { return }
         self.mark(rollsBack ? .rolledBack : .upgraded)
-        // The node is usually back before the next one stops.
+        // Keep the downtime short, so that this node is usually back before the next one stops.
         let downtimeMax = min(3_000, max(1, self.plan.upgradeInterval.wholeMilliseconds / 3))
         try self.restart(machine, at: format, after: .milliseconds(self.upgradeRandom.within(1...downtimeMax)))
     }
@@ -75,7 +75,7 @@ extension SimWorld {
         self.options.plantedBug == .overstateFormat ? .newest : machine.format
     }
 
-    /// INV 31: a node never raises its disk to a format that its own program cannot open.
+    /// Records the new format of a node's disk. INV 31: it must not be newer than the format that the node supports.
     func keepFormat(_ format: FormatVersion, at index: Int) throws(Violation) {
         let machine = self.nodes[index]
         guard format <= machine.format else {

@@ -13,11 +13,12 @@ final class IdentityMachine {
         let startedAt: Instant
         /// The connections that this process has dialled, at most one for each address.
         var outbound: [DialledLink] = []
-        /// The connections that it has accepted.
+        /// The connections that this process has accepted.
         var inbound: [DialledLink] = []
         /// The inbound connections that were already open when the process adopted its cluster ID.
         var inboundBeforeID: [DialledLink] = []
-        /// The nodes of other clusters that it has dialled in this second. It does not dial them back.
+        /// The nodes that were found to belong to another cluster during the current second. This process does not dial
+        /// them back.
         var foreignNodes: [NodeID] = []
         var ticks = 0
 
@@ -41,7 +42,7 @@ final class IdentityMachine {
     /// The earlier identity that this machine replaces.
     var replaces: NodeID?
     var disk: SimDisk
-    /// The format and the cluster ID that are synced beside the store.
+    /// The format version that is stored next to the store, as `clusterID` is.
     var diskFormat = FormatVersion.first
     var clusterID: ClusterID?
     /// Nil while the machine is down.
@@ -53,7 +54,7 @@ final class IdentityMachine {
     /// The ring change steps at which the machine has crashed.
     var stepsCrashed: [RingStep] = []
     var hasCrashedAfterID = false
-    /// The clusters whose writes its store has received.
+    /// The clusters whose writes this machine has stored.
     var dataOrigins: Set<IntendedCluster> = []
 
     init(index: Int, setup: IdentityPlan.Machine, id: NodeID, disk: SimDisk) {
@@ -66,7 +67,7 @@ final class IdentityMachine {
     /// Whether its store has objects or hints.
     var hasData: Bool { !self.disk.engine.allPlaces.isEmpty }
 
-    /// The clocks of a process. The monotonic one begins at its start.
+    /// The clocks of a process at `time`. Its monotonic clock counts from `startedAt`.
     static func clocks(at time: Instant, startedAt: Instant) -> Now {
         Now(
             instant: Instant(nanoseconds: time.since(startedAt).nanoseconds),

@@ -26,7 +26,7 @@ struct IdentityPlan {
         var syncMost = TimeSpan.milliseconds(4)
     }
 
-    /// Something that the scenario does. Numbers are indices of `machines`.
+    /// An action of the scenario. Each `Int` is an index into `machines`.
     enum Action {
         case start(Int)
         /// The machine stops. It returns at `spareAddress` when the faults end.
@@ -54,7 +54,7 @@ struct IdentityPlan {
 
     let scenario: IdentityScenario
     private(set) var machines: [Machine] = []
-    /// The actions, each with its time after the established clusters are ready.
+    /// The actions. Their times count from the moment at which the established clusters are ready.
     private(set) var script: [(time: TimeSpan, action: Action)] = []
     /// N of both clusters. R and W are majorities.
     private(set) var replicas: Int
@@ -73,7 +73,7 @@ struct IdentityPlan {
     /// How long the other owners wait for the first owner to propose a ring change. A short time causes competing
     /// proposals.
     let ringChangeTimeout: TimeSpan
-    /// Whether every node must end in a complete cluster.
+    /// Whether the run requires every node to end up in a complete cluster (INV 34).
     private(set) var mustSettle = true
     /// Whether so few disks are lost that every acknowledged write must survive.
     private(set) var keepsWrites = true
@@ -168,7 +168,7 @@ struct IdentityPlan {
         guard self.scenario == .newNodeAtReusedAddress else {
             let first = self.addNewNode(.staging, seeds: [], within: 1...4_000)
             self.machines[first].address = Self.address(evicted)
-            // Nothing responds at this address until the first node starts there.
+            // The seed of this second node does not respond until `first` has started at that address.
             self.addNewNode(.staging, seeds: [Self.address(evicted)], within: 1...8_000)
             return
         }

@@ -4,7 +4,7 @@ enum IdentityScenario: String, CaseIterable {
     case swappedAddresses
     /// New nodes start in any order, with one of several kinds of seed lists.
     case founding
-    /// Four new nodes with two seeds start in a partition that has one seed on each side.
+    /// Four new nodes with two seeds start during a network partition that has one seed on each side.
     case partitionedFounding
     /// The first new node has no seeds, and each later node has the previous one as its seed.
     case chainedSeeds
@@ -28,7 +28,7 @@ enum IdentityScenario: String, CaseIterable {
     case wipedNodeWithoutSeeds
     /// Two of three nodes lose their data directories.
     case wipedMajority
-    /// A cluster without an ID is upgraded, while a node joins or while a member owns nothing.
+    /// A cluster without an ID is upgraded, while a node joins or while one of its members owns no partitions.
     case upgrade
     /// A cluster without an ID is upgraded, and swaps addresses with a cluster that has one.
     case upgradeBesideCluster

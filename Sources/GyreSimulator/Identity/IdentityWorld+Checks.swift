@@ -25,7 +25,7 @@ extension IdentityWorld {
             "INV 32", "node \(machine.index) mixes the members, ring or data of two clusters: \(self.stateOfMachines)")
     }
 
-    /// INV 32: no message passes between nodes with different IDs.
+    /// INV 32: no message passes between nodes with different cluster IDs.
     func checkMessage(from sender: Int, of id: ClusterID?, to machine: IdentityMachine) throws(Violation) {
         guard let id, let local = machine.clusterID, id != local else { return }
         throw Violation(

@@ -17,7 +17,7 @@ extension IdentityWorld {
         case welcome(Welcome)
         /// The listener has refused the dialler's format.
         case refusal
-        /// A message arrives. The ID is the one that its sender had.
+        /// A message arrives, with the cluster ID that its sender had when it was sent.
         case frame(ByteBuffer, ClusterID?)
         /// The dialler notices that the connection is gone.
         case endsAtDialler
@@ -170,7 +170,7 @@ extension IdentityWorld {
         process.inboundBeforeID = process.inbound
     }
 
-    /// Lets both ends notice, each after a time drawn from `milliseconds`, that a connection is gone.
+    /// Breaks a connection. Each end notices after a separate random delay in the range `milliseconds`.
     func breakLink(_ link: DialledLink, within milliseconds: ClosedRange<Int64>) {
         for event in [LinkEvent.endsAtDialler, .endsAtListener] {
             let time = self.queue.now.advanced(by: .milliseconds(self.faultRandom.within(milliseconds)))

@@ -5,7 +5,7 @@ import GyreNode
 import GyreRing
 import GyreStorage
 
-/// Injected cluster identity bugs, applied between a node and its world. The node itself has no switches for them.
+/// Injected cluster identity bugs. `Node` contains no code for them, so the world alters the node's inputs instead.
 extension IdentityWorld {
     /// Lets a node found a cluster too early: restarts a node that has no ring yet, with its unresponsive seeds
     /// removed.
@@ -16,7 +16,8 @@ extension IdentityWorld {
         switch bug {
         case .foundAfterTimeout: break
         case .foundWithHalfOfSeeds:
-            // With an even number of seeds, counting the node itself, removing one turns half of them into a majority.
+            // If the number of seeds, including this node, is even, then removing one makes half of the original seeds
+            // a majority.
             silent = self.plan.replicas > 1 && others.count % 2 == 1 ? Array(silent.prefix(1)) : []
         case .countSeedsOfProposerOnly:
             let hasProposer = self.machines.contains { other in
@@ -76,7 +77,8 @@ extension IdentityWorld {
         let isProposed = ring.nextClusterID == id
         let isOwner = ring.base.contains { $0.node == welcome.node }
         let isSeed = machine.setup.seeds.contains(address)
-        // A node with a ring adopts the cluster ID of an owner, so some bugs attribute the welcome to this owner.
+        // A node with a ring adopts a cluster ID from the owners in that ring, so some bugs pretend that such an owner
+        // sent the welcome.
         let owner = ring.base.first { $0.node != machine.id }?.node ?? welcome.node
         var welcome = welcome
         var address = address
@@ -94,7 +96,7 @@ extension IdentityWorld {
         return .welcomed(address, welcome)
     }
 
-    /// Whether an injected bug opens a link despite the dialler's cluster mismatch.
+    /// Whether an injected bug makes the dialler open the link although it has detected `mismatch`.
     func overlooks(
         _ mismatch: ClusterMismatch, on link: DialledLink, _ welcome: Welcome, _ process: IdentityMachine.Process
     ) -> Bool {

@@ -22,7 +22,7 @@ final class IdentityWorld {
         case link(DialledLink, LinkEvent)
         case action(IdentityPlan.Action)
         case fault(FaultClass)
-        /// The partition with this number ends.
+        /// The network partition with this number ends.
         case mend(number: Int)
         case clientWakes
     }
@@ -43,11 +43,11 @@ final class IdentityWorld {
     var queue = EventQueue<Event>()
     var links: LinkModel
     private(set) var machines: [IdentityMachine] = []
-    /// Draws faults and downtimes.
+    /// The random stream for faults and downtimes.
     var faultRandom: SeededRandom
     /// The random stream for client actions.
     var clientRandom: SeededRandom
-    /// Draws the identities, disks and generators of nodes.
+    /// The random stream for node IDs, and for the seeds of disks and nodes.
     private var nodeRandom: SeededRandom
     /// Whether faults occur.
     var isFaulty = false
@@ -59,7 +59,7 @@ final class IdentityWorld {
     var writeIndices: [ObjectName: Int] = [:]
     /// The cluster that each node identity, past or present, was started for.
     private(set) var intendedClusters: [NodeID: IntendedCluster] = [:]
-    /// The first ID that a node of each cluster has synced.
+    /// For each cluster, the first cluster ID that one of its nodes synced to disk.
     var clusterIDs: [IntendedCluster: ClusterID] = [:]
     var hash = TraceHash()
     private var events: UInt64 = 0
@@ -115,7 +115,7 @@ final class IdentityWorld {
         try self.run(for: duration)
     }
 
-    /// Processes the events of the next `span`.
+    /// Advances the clock by `span`, processing the events that become due.
     func run(for span: TimeSpan) throws(Violation) {
         let limit = self.queue.now.advanced(by: span)
         while let event = self.queue.next(until: limit) {

@@ -4,7 +4,7 @@ package import GyreBase
 package struct LinkRates: Hashable, Sendable {
     /// The minimum latency of a message.
     package var latencyLeast = TimeSpan.microseconds(100)
-    /// The usual upper bound of the uniformly distributed latency that is added to the minimum.
+    /// Each message takes `latencyLeast` plus a random time, which is usually at most this long.
     package var latencySpread = TimeSpan.microseconds(400)
     /// The number of messages in 1,000 that are lost.
     package var lossPerMille: UInt64 = 0

@@ -14,7 +14,7 @@ extension SimWorld {
         return self.accepts(from, welcomeOf: to) && self.accepts(to, welcomeOf: from)
     }
 
-    /// Records a node's cluster ID, and closes its connections to all nodes except `peers`.
+    /// Stores a node's cluster ID, and closes its connections to all nodes except `peers`.
     func keepClusterID(_ id: ClusterID?, peers: [NodeID], at index: Int) {
         self.nodes[index].clusterID = id
         for other in self.nodes where !peers.contains(other.id) {
@@ -29,7 +29,7 @@ extension SimWorld {
         }
     }
 
-    /// Tells a node that a connection which it closed is gone, unless another one has replaced it.
+    /// Tells a node that its connection to `other` has closed, unless it has restarted or reconnected since.
     func onClosed(at index: Int, to other: Int, incarnation: UInt64) throws(Violation) {
         guard self.nodes[index].incarnationNumber == incarnation, self.connections.number(at: index, to: other) == 0
         else { return }

@@ -7,7 +7,8 @@ import NIOCore
 /// and its elements are numbered.
 struct BacklogHistory {
     static let keys = ["backlog", "moved"]
-    /// Pads each element, so that about ten of them make a long list. The lists of other workloads never become long.
+    /// Pads each element, so that a list of about ten is stored in segments. The lists of other workloads stay too
+    /// small for that.
     static let padding = String(repeating: "0", count: 800)
     static var rule: SealingRule {
         var rule = SealingRule()

@@ -18,7 +18,7 @@ struct Bank {
 
     /// The number of acknowledged transfers.
     var transfers = 0
-    /// The number of reads that bypassed an open transaction in earlier incarnations of the nodes.
+    /// The sum of the `transactionsBypassed` counters of all stopped incarnations.
     var bypassedBefore: UInt64 = 0
     /// Whether a node without a majority has declined to run a transaction on the accounts atomically.
     var mayBeUnbalanced = false
@@ -61,7 +61,8 @@ extension SimWorld {
         other.later(self.links.drawLatency() * self.redis.random.within(0...12)) { self.audit(at: other) }
     }
 
-    /// In a cluster that started at an older format, transactions are atomic only after the node has raised its disk format.
+    /// Whether the node can commit transactions atomically. If the cluster started at an older format, the node must
+    /// first have raised its disk format.
     func hasAtomicCommits(at host: SimRedisHost) -> Bool {
         max(self.plan.format, host.diskFormat) >= .transactions
     }

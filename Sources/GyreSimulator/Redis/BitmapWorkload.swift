@@ -23,7 +23,7 @@ struct BitmapHistory {
     /// When the strict workload sends its next command.
     var nextAt = Instant.start
 
-    /// Throws unless `value` consists of what was written, and has the bits at the `required` offsets.
+    /// Throws if `value` has a byte that no client wrote, or if the bit at one of the `required` offsets is not set.
     func check(_ value: ByteBuffer, required: ArraySlice<Int>) throws(Violation) {
         let bytes = Array(buffer: value)
         for (offset, byte) in bytes.enumerated() where byte != 0 {
@@ -65,7 +65,7 @@ extension SimWorld {
         case 0: self.readBitmap("GET \(key)", at: host)
         case 1: self.readBitmap("GETRANGE \(key) 0 -1", at: host)
         case 2: self.changeBitmap(["EXPIRE \(key) 1000000000"], setting: nil, at: host)
-        // A few of these appends make the journal restart.
+        // A few such appends grow the journal enough that the string is rewritten as a new journal.
         case 3: self.changeBitmap(["APPEND \(key) \(String(repeating: "@", count: 3_000))"], setting: nil, at: host)
         case 4: self.changeBitmap(["SETRANGE \(key) \(offset) A"], setting: offset, at: host)
         case 5: self.changeBitmap(["BITFIELD \(key) SET u1 \(bit) 1"], setting: offset, at: host)

@@ -15,8 +15,8 @@ extension SimWorld {
     /// The maximum number of nodes that a client tries when its operation fails without effect.
     private static let operationAttemptsMax = 3
 
-    /// Sometimes sends an operation. None is sent to older nodes or in runs with an injected bug, so that the recorded
-    /// seeds of those runs stay valid.
+    /// Sometimes sends a key operation. None is sent to older nodes or in runs with an injected bug, so that the saved
+    /// seeds of those runs keep their behavior.
     func sendKeyOperation() {
         guard self.options.plantedBug == nil, self.redis.operationRandom.chance(1, in: 3),
             let host = self.drawOperationHost()

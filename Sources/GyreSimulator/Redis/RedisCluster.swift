@@ -33,7 +33,8 @@ package final class RedisCluster {
         try self.init(booting: plan, seed: seed)
     }
 
-    /// Starts nodes whose newest supported format is `format`. The `spares` are machines that can join later.
+    /// Starts nodes whose newest supported format is `format`. `spares` is the number of extra machines that can join
+    /// later.
     package convenience init(
         nodes: Int, format: FormatVersion, spares: Int = 0, isStrict: Bool = false,
         limits: CollectionLimits = .large, seed: UInt64 = 1
@@ -82,12 +83,12 @@ package final class RedisCluster {
         return host
     }
 
-    /// Makes the running nodes yield for 1 ms at every opportunity, or never.
+    /// Makes the Redis layer of each running node yield for 1 ms at every opportunity or, if `splits` is false, never.
     package func splitWork(_ splits: Bool = true) {
         for node in self.world.nodes { node.incarnation?.redis?.turnOdds = splits ? 1 : 0 }
     }
 
-    /// Sets the size at which a list becomes long, and the size of its segments, in bytes.
+    /// Sets two sizes in bytes: the size from which a list is stored in segments, and the size of each segment.
     package func sealLists(from long: Int, every segment: Int) {
         (self.world.redis.sealingRule.longBytes, self.world.redis.sealingRule.segmentBytes) = (long, segment)
         for node in self.world.nodes {
@@ -112,7 +113,7 @@ package final class RedisCluster {
         return connection.take()
     }
 
-    /// Sends a request to a node as the clients of other protocols do.
+    /// Sends a request directly to a node, as an HTTP or native client would, and waits for the response.
     package func ask(_ request: ClientRequest, at node: Int = 0) throws -> ClientResponse {
         var response: ClientResponse?
         self.host(node).ask(request, timeout: .seconds(3)) { response = $0 }
@@ -141,11 +142,12 @@ package final class RedisCluster {
     package var peerBytes: Int { self.world.told?.peerBytes ?? 0 }
     /// The requests that the Redis layers have sent to their nodes since the last call, with their times.
     package func takeRequests() -> [(at: Instant, request: ClientRequest)] { self.world.told?.requests.takeAll() ?? [] }
-    /// The messages that the Redis layers have sent to other nodes since the last call.
+    /// The pub/sub messages that the Redis layers have sent to other nodes since the last call.
     package func takePublished() -> [(node: Int, channel: ByteBuffer, message: ByteBuffer)] {
         self.world.told?.published.takeAll() ?? []
     }
-    /// Delivers a message to a node as if `sender` had sent it. The default sender is the node with the next index.
+    /// Delivers a pub/sub message to a node as if `sender` had sent it. The default sender is the node with the next
+    /// index.
     package func receive(_ message: ByteBuffer, on channel: ByteBuffer, at node: Int, from sender: Int? = nil) {
         let sender = sender ?? (node + 1) % self.world.nodes.count
         self.host(node).service.receive(message, on: channel, from: self.id(of: sender))
@@ -203,7 +205,7 @@ package final class RedisCluster {
     /// The number of transaction records on a node's disk.
     package func transactionRecords(of node: Int) -> Int { self.world.nodes[node].disk.recovered.transactions.count }
 
-    /// How often the disk of a node has synced for a record or a transaction's entry.
+    /// The number of syncs on a node's disk that included a record or a transaction's entry.
     package func dataSyncs(of node: Int) -> Int { self.world.nodes[node].disk.dataSyncs }
 
     /// The record that each owner of a key has on its disk.
@@ -240,10 +242,10 @@ package final class RedisCluster {
         self.world.witness?.incarnation?.node.regionsRead(format) ?? false
     }
 
-    /// All objects and tombstones on the disks.
+    /// The names of all objects and tombstones on the disks.
     package var storedNames: [ObjectName] { self.world.storedNames }
 
-    /// The change log of each node.
+    /// The extent of each node's change log.
     package var logs: [LogExtent] { self.world.members.map(\.disk.recovered.changes) }
 
     /// Sets how long nodes keep their change log after a reader's request. It applies to nodes that start later.

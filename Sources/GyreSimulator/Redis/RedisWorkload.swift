@@ -23,8 +23,8 @@ struct RedisHistory {
         var isGone = false
     }
 
-    /// An acknowledged transaction. `reads` gives the transaction whose value it read from each register (0 for none),
-    /// and `writes` lists the registers that it wrote.
+    /// An acknowledged transaction. For each register that it read, `reads` has the ID of the transaction that wrote
+    /// the value (0 for none). `writes` lists the registers that it wrote.
     struct Committed {
         let id: Int
         let reads: [(register: Int, writer: Int)]
@@ -91,7 +91,8 @@ extension SimWorld {
         }
     }
 
-    /// Draws the duration of a script. It is usually negligible, but sometimes so long that the locks must be renewed.
+    /// Returns a `SLEEP` command for a script. The sleep is usually negligible, but sometimes so long that the script's
+    /// locks must be renewed.
     private func drawSleep() -> String { "SLEEP \(self.redis.random.chance(1, in: 12) ? 2_500 : 1)" }
 
     // MARK: - Counters

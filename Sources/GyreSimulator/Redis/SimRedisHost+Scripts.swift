@@ -98,7 +98,7 @@ extension SimRedisHost {
 }
 
 extension RedisCluster {
-    /// How many scripts of a node would occupy a process now.
+    /// The number of scripts that are running on a node. On a server, each would occupy a process.
     package func runningScriptCount(of node: Int) -> Int {
         self.world.nodes[node].incarnation?.redis?.scriptSessions.count ?? 0
     }

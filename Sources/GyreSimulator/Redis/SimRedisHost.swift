@@ -144,8 +144,8 @@ final class SimRedisHost: RedisHost {
     }
 
     func usesBallots(in bucket: ByteBuffer) -> Bool {
-        // Report no ballots, so that the executor validates multi-key reads of strict keys with a probe too. The
-        // injected bug skips that probe.
+        // For the injected bug `readWithoutProbe`, claim that the bucket uses no ballots. The executor then validates
+        // multi-key reads with a probe, which the bug skips.
         if self.world.options.plantedBug == .readWithoutProbe { return false }
         return self.machine.incarnation?.node.usesBallots(in: bucket) ?? false
     }

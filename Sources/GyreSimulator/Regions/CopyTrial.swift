@@ -35,8 +35,8 @@ struct CopyTrial {
         try self.check(Array(self.originals), keysExist: true)
 
         try self.write(Self.keys.map { "DEL \($0)" })
-        // Write to every node. A node that has stored nothing since the copy is not outdated, and may link until its
-        // region unlinks itself.
+        // Write to every node, so that every saved disk is outdated. Otherwise a restored node could not be recognized
+        // as outdated, and might link to other regions.
         try self.write(self.keyOfEachMember().map { "SET \($0) v" })
         // Wait until pings have told the other regions how far the disks have advanced, and the tombstones are
         // collected.
@@ -46,7 +46,7 @@ struct CopyTrial {
         try self.check(self.originals.filter { $0 != self.victim }, keysExist: false)
     }
 
-    /// Returns one key for each member of the copied region, such that the member owns the key.
+    /// Returns, for each member of the copied region, a key that the member owns.
     private func keyOfEachMember() -> [String] {
         let world = self.regions.worlds[self.victim]
         let candidates = (0..<1_000).lazy.map { "owned\($0)" }

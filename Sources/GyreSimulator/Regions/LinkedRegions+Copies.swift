@@ -62,7 +62,7 @@ extension LinkedRegions {
     @discardableResult
     package func join(_ region: Int) throws(Violation) -> Bool { try self.worlds[region].join() != nil }
 
-    /// Returns, for each running node of a region, the reason that it considers its region removed, if any.
+    /// For each running node of a region, returns why the node considers its region removed, or nil if it does not.
     package func removals(in region: Int) -> [RemovalCause?] {
         self.worlds[region].members.compactMap(\.incarnation).map { $0.node.regionRemoval }
     }

@@ -31,7 +31,7 @@ package final class LinkedRegions {
 
     /// The cluster of each region, followed by any copies that were started.
     package private(set) var clusters: [RedisCluster] = []
-    /// The total size of all frames that carried records.
+    /// The total size of all frames that carried stored records between regions.
     package private(set) var recordBytes = 0
     /// How often an executor was asked to replay a journal or to join siblings.
     package private(set) var replayCount = 0
@@ -119,7 +119,8 @@ package final class LinkedRegions {
         self.worlds[region].witness?.incarnation?.node.linkFigures ?? []
     }
 
-    /// Returns, for each running node of a region, the remote region whose initial data it needs before it is ready.
+    /// For each running node of a region, returns the remote region whose initial data the node is waiting for, or nil
+    /// if there is none.
     package func awaitedRegions(in region: Int) -> [String?] {
         self.worlds[region].members.compactMap(\.incarnation).map { $0.node.regionAwaitedForReadiness }
     }

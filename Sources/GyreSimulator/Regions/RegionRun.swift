@@ -27,7 +27,8 @@ final class RegionRun {
     private init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed).split("regions")
         var drafts = (0..<options.regions).map { Self.draft($0, options, &random) }
-        // A cluster that was founded with one of these formats on its disks cannot link with an older program.
+        // A cluster founded at one of these formats cannot link to older nodes. If any region starts below such a
+        // format, make all regions start below it.
         for barrier in FormatVersion.automatic where barrier > .regions {
             guard drafts.contains(where: { $0.plan.format < barrier }) else { continue }
             for region in drafts.indices where drafts[region].plan.format >= barrier {
@@ -49,7 +50,8 @@ final class RegionRun {
     private static func draft(_ region: Int, _ all: SimulationOptions, _ random: inout SeededRandom) -> Draft {
         var options = all
         (options.seed, options.nodes) = (random.next(), all.nodes ?? [1, 3, 3, 4, 5][Int(random.below(5))])
-        // Some regions get no faults. Nothing triggers a comparison there, so the change log alone must be correct.
+        // Some regions get no faults. Nothing triggers anti-entropy there, so the change log alone must deliver every
+        // write.
         let families = all.faults.subtracting([.upgrade]).sorted()
         options.faults = random.chance(1, in: 3) ? [] : Set(families.filter { _ in random.chance(2, in: 3) })
         // `linkWithoutMarker` needs a whole tombstone collection round to finish while one connection is stalled, so
@@ -69,14 +71,14 @@ final class RegionRun {
         (plan.deletion.countLeast, plan.deletion.countMax, plan.deletion.expiryDelay) = (32, 256, .seconds(2))
         (plan.regions.name, plan.regions.pacedBytes) = (LinkedRegions.names[region], 512)
         if random.chance(1, in: 3), all.plantedBug != .passMissingRecord { plan.regions.logBytesMax = 300 }
-        // Sometimes allow only a few postponed records, so that comparisons must deliver the records after a few
-        // failures.
+        // Sometimes limit a link to a few postponed records, so that after a few failures anti-entropy must deliver the
+        // rest.
         var outboxRandom = SeededRandom(seed: options.seed).split("outbox")
         if outboxRandom.chance(1, in: 3), all.plantedBug == nil { plan.regions.postponedMax = 4 }
         if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
         var upgradeRandom = SeededRandom(seed: options.seed).split("upgrade")
         if all.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, oldest: .regions, &upgradeRandom) }
-        // A machine for the node that joins in a `CopyTrial`.
+        // Reserve a spare machine for the node that joins in a `CopyTrial`.
         plan.spareCount = max(plan.spareCount, 1)
         return Draft(options: options, plan: plan, bucketRandom: random.split("buckets"))
     }
@@ -195,8 +197,8 @@ final class RegionRun {
         // Forced leaves can shrink a region below W nodes. It then accepts no writes, from clients or from other
         // regions.
         guard self.worlds.allSatisfy({ $0.members.count >= $0.plan.writes(at: $0.replicas) }) else { return }
-        // Periodic comparisons are still off, so the barrier relies only on comparisons that the nodes started
-        // themselves.
+        // Periodic anti-entropy is still off, so the barrier passes only if the nodes have started the necessary
+        // comparisons on demand.
         guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
             throw Violation(
                 "INV 28",

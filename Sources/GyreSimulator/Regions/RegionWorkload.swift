@@ -30,7 +30,7 @@ final class RegionWorkload {
         try? ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "o\(number)"))
     }
 
-    /// Draws an existing item, usually one of the two newest.
+    /// Draws the number of a member or key that is known to exist, usually one of the two newest.
     private func draw(_ fates: [Int: Fate]) -> Int? {
         fates.filter { $0.value == .there }.keys.sorted().suffix(self.random.chance(3, in: 4) ? 2 : .max).randomElement(
             using: &self.random)

@@ -23,7 +23,7 @@ final class SharedCollections {
         self.expires = expires
     }
 
-    /// Sometimes begins one request.
+    /// Sometimes sends one request through `host`.
     func act(at host: SimRedisHost) {
         func send(_ command: String, then: @escaping (Reply) -> Void = { _ in }) {
             host.connect().send([command]) { if let reply = $0.last, !reply.isErrorReply { then(reply) } }

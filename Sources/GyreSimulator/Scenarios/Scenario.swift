@@ -122,7 +122,7 @@ struct ScenarioWrite: Sendable {
     var node: Int
     /// W, or nil for the default.
     var writes: UInt8?
-    /// Whether only primaries count.
+    /// Whether only owners, and no fallback nodes, count toward W.
     var isStrict = false
     /// The causal context to send.
     var stance = Stance.remembered

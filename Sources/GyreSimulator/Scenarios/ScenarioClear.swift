@@ -4,7 +4,8 @@ import GyreMessages
 
 /// Clearing the bucket of a scenario.
 extension ScenarioStage {
-    /// Asks a node for a `Moment`, which identifies the writes made so far.
+    /// Asks a node for a `Moment`, which identifies the writes made so far, and saves it. Returns nil on success, or
+    /// else the text of the failure.
     mutating func fixMoment(at node: Int) throws(Violation) -> String? {
         let answer = try self.answer(.admin(.moment(after: nil)), kind: .clear, key: 0, node: node)
         guard case .moment(let moment) = answer else { return ScenarioText.answer(answer, isWrite: false) }
@@ -12,7 +13,7 @@ extension ScenarioStage {
         return nil
     }
 
-    /// Clears the bucket page by page through one node.
+    /// Clears the bucket page by page through one node, and returns the step's output.
     mutating func clear(at node: Int) throws(Violation) -> String? {
         if self.moment == nil, let failure = try self.fixMoment(at: node) { return failure }
         guard let moment = self.moment, let bucket = self.world.workload.names.first?.bucket else { return nil }

@@ -42,7 +42,7 @@ extension Scenario {
         self.seed = head.seed
         self.nodes = head.nodes
         self.plan = head.plan
-        // Requests without a key are recorded under the first key, so there must be one.
+        // Requests that have no key are recorded under the first key, so the list must not be empty.
         self.keys = keys.isEmpty ? ["none"] : keys.sorted()
         self.lines = lines
     }

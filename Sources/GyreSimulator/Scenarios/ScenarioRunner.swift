@@ -24,7 +24,7 @@ package struct ScenarioOutcome: Hashable, Sendable {
 
     /// The whole scenario, with the actual output after each arrow.
     package let text: String
-    /// The first line that differs from what was written; nil when none does.
+    /// The first line whose output differs from the expected output, if any.
     package let difference: Difference?
     /// The invariant violation that ended the scenario, if any.
     package let violation: Violation?
@@ -36,7 +36,8 @@ struct Told {
     var answers: [Int: ClientResponse] = [:]
     /// The disk events that nodes reported, in order and without duplicates.
     var events: [(node: Int, event: NodeEvent)] = []
-    /// The requests that the Redis layers sent to their nodes. `published` has the messages between Redis layers.
+    /// The requests that the Redis layers sent to their nodes. `published` lists the pub/sub messages between Redis
+    /// layers.
     var requests: [(at: Instant, request: ClientRequest)] = []
     var published: [(node: Int, channel: ByteBuffer, message: ByteBuffer)] = []
     /// The clock events that nodes reported.
@@ -65,7 +66,7 @@ struct Told {
 
 /// Runs a scenario in its own world, in virtual time. The same text always gives the same result.
 package enum ScenarioRunner {
-    /// The column at which new arrows are inserted.
+    /// The column at which `->` is added to a line that has output but no expected output.
     private static let column = 44
 
     /// Runs all lines, or stops at the first invariant violation.
@@ -195,8 +196,8 @@ struct ScenarioStage {
         return ScenarioText.answer(answer, isWrite: false)
     }
 
-    /// Whether this node's disk may be damaged. Only one may be, because W = 2 does not guarantee to survive two lost
-    /// copies.
+    /// Whether this node's disk may be damaged. Only one disk in a scenario may be, because a write with W = 2 might
+    /// not survive the loss of two copies.
     private func mayLose(_ node: Int) -> Bool { self.world.victim == nil || self.world.victim == node }
 
     /// The index of a key in the world.

@@ -38,7 +38,7 @@ enum ScenarioText {
     static func values(_ siblings: Siblings) -> String {
         guard siblings.versions.count <= Self.valuesShownMax else { return "\(siblings.versions.count) siblings" }
         let texts = siblings.versions.map { version in
-            // The number of the write comes before the text.
+            // Skip the write's 8-byte number, which precedes the text.
             String(
                 buffer: version.value.getSlice(
                     at: version.value.readerIndex + 8, length: version.value.readableBytes - 8) ?? ByteBuffer())

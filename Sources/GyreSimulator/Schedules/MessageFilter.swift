@@ -21,9 +21,9 @@ enum MessageKind: String, CaseIterable, Sendable {
     case forward
     /// A report of the sender's ballot counter, or of the ballot that it has promised for all keys.
     case counter
-    /// A step of a comparison, which also fills a new disk.
+    /// An anti-entropy message. A node with a new disk also uses these to fetch its data.
     case exchange
-    /// A transaction's locks and its preparation.
+    /// A message that locks the keys of a transaction or prepares it.
     case prepare
     /// A transaction's decision and its outcome.
     case decision
@@ -76,7 +76,8 @@ struct MessageRule: Sendable {
 
 /// Applies the rules of a schedule to the messages between nodes. The last rule that matches a message decides.
 struct MessageFilter {
-    /// A message that has reached the machine of its receiver, whose process has not read it yet.
+    /// A message that a `hold` rule has delayed. It counts as having reached the receiving machine, but not its
+    /// process.
     struct DelayedMessage {
         let message: PeerMessage
         let kind: MessageKind

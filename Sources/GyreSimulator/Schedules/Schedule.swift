@@ -38,7 +38,7 @@ package struct Schedule: Sendable {
         case touch
     }
 
-    /// One line of the text. Nodes are positions in `nodeNames`.
+    /// One line of a schedule. A node is given as its index in `nodeNames`.
     enum Step: Sendable {
         case send(Request, node: Int, awaitsReply: Bool)
         case rule(MessageRule)
@@ -55,7 +55,7 @@ package struct Schedule: Sendable {
         case stall(Int, TimeSpan)
     }
 
-    /// The owners of the key in the order in which they are locked, and a node that is not an owner.
+    /// The node names: the key's three owners in lock order, followed by a node that is not an owner.
     static let nodeNames = ["a", "b", "c", "d"]
     /// The key that the schedule is about.
     static let key = "k"
@@ -71,7 +71,8 @@ package struct Schedule: Sendable {
         self.steps.contains { if case .send(.weakPut, _, _) = $0 { true } else { false } }
     }
 
-    /// Whether the ballots of all nodes follow the true time.
+    /// Whether all ballot counters stay close to the true time, which holds if no step stops a node or advances its
+    /// clock.
     var hasTimelyBallots: Bool {
         self.steps.allSatisfy { step in
             switch step {

@@ -7,13 +7,14 @@ enum ExpiryPeriod {
     static let length = TimeSpan.seconds(7)
     static let margin = StrictHistory.clockErrorMax
 
-    /// The end of the period that contains `instant`, or that ended less than the margin before it.
+    /// The end of the period that contains `instant`. If the previous period ended less than `margin` ago, returns that
+    /// period's end instead.
     static func end(around instant: Instant) -> Instant {
         let number = max(0, instant.nanoseconds - Self.margin.nanoseconds) / Self.length.nanoseconds
         return Instant(nanoseconds: (number + 1) * Self.length.nanoseconds)
     }
 
-    /// The history of `key` until `last`, with its expiries as explicit operations.
+    /// Returns the history of `key` with an explicit operation added for each expiry up to the time `last`.
     static func addingExpiries(to history: [HistoryOperation], of key: String, until last: Instant)
         -> [HistoryOperation]
     {

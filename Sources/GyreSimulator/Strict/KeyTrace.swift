@@ -9,7 +9,7 @@ import NIOCore
 ///
 /// Messages are inspected by reflection, so that the trace needs no change when a message is added.
 final class KeyTrace {
-    /// The references to the traced key, and the tags and transaction IDs, that a message or a disk request contains.
+    /// What was found in a message or disk request: whether it names the traced key, and its tags and transaction IDs.
     private struct Contents {
         var hasKey = false
         var tags: [UInt64] = []
@@ -26,7 +26,8 @@ final class KeyTrace {
     private unowned let world: SimWorld
     private let key: String
     private let write: (String) -> Void
-    /// A reply does not name its key, so it is matched to its request by tag or transaction ID.
+    /// The tags of the traced requests. A reply does not name its key, so it is recognized by its tag or transaction
+    /// ID.
     private var tags: Set<Tag> = []
     private var transactions: Set<TransactionID> = []
 

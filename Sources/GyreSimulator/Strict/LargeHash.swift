@@ -20,7 +20,8 @@ final class LargeHash {
     static let limits = CollectionLimits(largeAboveBytes: 512, bytesMax: 1 << 20)
     private static let key = "large"
     private static let interval = TimeSpan.milliseconds(60)
-    /// The number of fields to keep. The first half are never removed, so trimming has to copy them repeatedly.
+    /// The number of fields that the hash should have. The older half is never removed, so each trim of the journal
+    /// must copy those fields.
     private static let fieldsKept = 16
     private static let value = String(repeating: "v", count: 40)
 

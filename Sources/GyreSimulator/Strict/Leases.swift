@@ -2,7 +2,8 @@ import GyreBase
 import GyreHistory
 import GyreRedis
 
-/// Acquires, renews and reads keys with short relative TTLs beside the clients of the strict workload (INV 35).
+/// Tests leases, which are keys with short relative TTLs (INV 35). It acquires, renews and reads them while the clients
+/// of the strict workload run.
 final class Leases {
     private static let interval = TimeSpan.milliseconds(50)
     /// The maximum number of unanswered requests per node. The checker's work grows exponentially with the requests in
@@ -12,7 +13,7 @@ final class Leases {
     private unowned let world: SimWorld
     private var random: SeededRandom
     private var history = LeaseHistory(clockError: StrictHistory.clockErrorMax)
-    /// The unanswered requests, by `SimNode.process`.
+    /// The number of unanswered requests for each `SimNode.process`.
     private var pendingCounts: [Int: Int] = [:]
     private var requestCount = 0
     private var nextAt = Instant.start

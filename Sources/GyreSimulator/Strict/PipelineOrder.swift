@@ -46,7 +46,8 @@ final class PipelineOrder {
         }
     }
 
-    /// A reader has seen the key of `later`, and has then not found the key of `earlier`.
+    /// A possible ordering violation: the key of the write `later` was found, but the key of the write `earlier` was
+    /// then missing.
     private struct Gap {
         let earlier: Write
         let later: Write

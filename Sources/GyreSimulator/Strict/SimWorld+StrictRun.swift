@@ -10,9 +10,10 @@ extension SimWorld {
     private static let strictnessMax = TimeSpan.seconds(120)
     /// How long a node may take to answer a command when there are no faults.
     private static let replyMax = TimeSpan.seconds(30)
-    /// How long a starting node grants no locks. It waits until those of its previous incarnation have expired.
+    /// How long a node refuses to grant locks after it starts, so that the locks granted by its previous incarnation
+    /// expire.
     static let lockDelay = TimeSpan.seconds(4)
-    /// How long after a partition a node may still notice that a connection is broken.
+    /// How long after a network partition ends a node may take to notice a broken connection.
     private static let aftermath = TimeSpan.seconds(10)
 
     func runStrict(_ strict: StrictPlan) throws(Violation) {
@@ -32,7 +33,7 @@ extension SimWorld {
         // Omit the bitmap in runs with an injected bug, so that the linearizability check must catch the bug.
         clients.usesBitmap = self.options.seed % 3 == 2 && self.options.plantedBug == nil
 
-        // The first second has no faults, so that every run has acknowledged writes to lose.
+        // The first second has no faults, so that every run has acknowledged writes that a later fault could lose.
         clients.expectsSuccess = true
         try self.serve(clients, for: .seconds(1), hasFaults: false)
         clients.expectsSuccess = self.plan.faults.isEmpty

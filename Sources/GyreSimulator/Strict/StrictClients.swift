@@ -17,7 +17,7 @@ final class StrictClients {
     /// How long a client waits for a reply before it sends its next request. The earlier request can still be answered.
     private static let timeout = TimeSpan.milliseconds(400)
     /// The maximum number of operations in progress on one group of keys, because the checker's work grows
-    /// exponentially with them. Clients also avoid a node that has half as many.
+    /// exponentially with that number. At most half of them may use the same node.
     private static let pendingMax = 8
 
     private unowned let world: SimWorld
@@ -169,7 +169,7 @@ final class StrictClients {
         }
     }
 
-    /// Sends commands that are separate operations.
+    /// Sends commands in one pipeline, and records each as a separate operation in the history.
     func pipeline(
         _ commands: [StrictCommand], as client: String, at host: SimRedisHost, then: @escaping () -> Void
     ) {
@@ -254,7 +254,7 @@ final class StrictClients {
         }
     }
 
-    /// Sends a put as HTTP and the Swift client do.
+    /// Sends a `PutRequest` directly to the node, as the HTTP API and the Swift client do.
     func put(_ key: StrictKey, as client: String, at host: SimRedisHost, then: @escaping () -> Void) {
         self.valueCount += 1
         let value = "v\(self.valueCount)"

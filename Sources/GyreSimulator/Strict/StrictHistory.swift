@@ -19,9 +19,10 @@ struct StrictHistory {
     /// An upper bound on the difference between two clocks in a run without clock faults.
     static let clockErrorMax = TimeSpan.milliseconds(100)
 
-    /// Whether a plain `SET` that ended with `-UNKNOWN` must also lose to later writes.
+    /// Whether all ballots follow the true time. If so, a plain `SET` that ended with `-UNKNOWN` must not take effect
+    /// after a later acknowledged write.
     let clocksAgree: Bool
-    /// The oldest format that a node of the run has.
+    /// The oldest format version among the nodes of the run.
     private let format: FormatVersion
     /// All operations. The outcome of each is unknown until its reply arrives, because its node may stop before it
     /// replies.
@@ -91,7 +92,8 @@ struct StrictHistory {
         self.operations[index].ended = now
     }
 
-    /// Starts the checked part of the history. The last operations are successful reads, one for each key.
+    /// Excludes all operations so far from the linearizability check. The last `count` of them must be successful
+    /// reads, one per key, which supply the initial values.
     mutating func restart(afterReads count: Int) {
         for read in self.operations.suffix(count) {
             self.initialValues[read.commands[0].key] = read.results?.first?.value
@@ -112,8 +114,8 @@ struct StrictHistory {
         throw Violation("INV 35", finding.description)
     }
 
-    /// INV 36: no acknowledged write began after the write whose value the last read of `key` has returned. This
-    /// includes the writes from before the database became strict.
+    /// INV 36: the last read of `key` must not return a value that a later acknowledged write should have replaced.
+    /// Writes from before the database became strict count too.
     func checkLastWrite(of key: StrictKey) throws(Violation) {
         let operations = self.operations.filter { $0.commands.first?.key == key.text }
         guard let read = operations.last, let result = read.results?.first else {

@@ -6,9 +6,10 @@ import NIOCore
 /// A key of the strict workload. Its kind determines which commands the clients send.
 struct StrictKey: Hashable {
     enum Kind: Hashable {
-        /// A string. Some writes give it a TTL that no run reaches.
+        /// A string. Some writes give it a TTL that is too long to expire during a run.
         case register
-        /// A string that is only read and overwritten, so that most writes take the short path of `SET`.
+        /// A string that is only read and overwritten, so that most writes are plain `SET` commands, which take no
+        /// lock.
         case plain
         /// A string that expires at the end of the `ExpiryPeriod` in which it was written.
         case expiring
@@ -35,7 +36,7 @@ struct StrictKey: Hashable {
         [StrictKey(text: "stock", kind: .counter), StrictKey(text: "orders", kind: .list(elementBytes: 400))],
     ]
 
-    /// A TTL that is longer than all clock jumps of a run combined, and so never expires.
+    /// A TTL that exceeds the sum of all clock jumps in a run, so that the key never expires.
     private static let distantSeconds = 10 * 365 * 86_400
     private static let padding: Character = "_"
 
@@ -114,7 +115,8 @@ extension HistoryCommand {
 }
 
 extension HistoryResult {
-    /// The result that `reply` stands for; nil for an error or a reply that no command of the workload has.
+    /// Converts a Redis reply. Returns nil for an error, or for a type of reply that the workload's commands never
+    /// return.
     init?(_ reply: Reply) {
         switch reply {
         case .ok:
@@ -137,7 +139,7 @@ extension HistoryResult {
         }
     }
 
-    /// The value of a key that was read with `StrictKey.read`.
+    /// The key's value, if this is the result of `StrictKey.read`. Nil if the key does not exist.
     var value: HistoryValue? {
         switch self {
         case .string(let text): .string(text)

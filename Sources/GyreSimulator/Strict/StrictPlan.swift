@@ -6,13 +6,14 @@ struct StrictPlan: Sendable {
     /// The key groups that this run uses, a subset of `StrictKey.groups`.
     var groups: [[StrictKey]]
     var clientCount: Int
-    /// One of this many requests is hit by a fault while it runs.
+    /// A fault is injected during one request in `strikeOdds`.
     var strikeOdds: UInt64
-    /// One of this many writes is cut off from the other nodes for about the timeout of its request.
+    /// For one write in `interruptionOdds`, the messages to other nodes are withheld for about the request's timeout.
     var interruptionOdds: UInt64
-    /// Whether a locked write is cut off for longer than its lease instead.
+    /// Whether an interrupted locked write is withheld for 2 to 4 s, which can outlast its lock's lease.
+    /// timeout.
     var outlastsLeases: Bool
-    /// The timeout of requests while faults strike. With a short one, many more writes are left unfinished.
+    /// The request timeout while faults are injected. A short timeout leaves many more writes unfinished.
     var requestTimeout: TimeSpan
     /// Whether the database starts in available mode, and becomes strict after clients have used it.
     var startsSloppy: Bool

@@ -10,7 +10,7 @@ struct HealthTimeline {
         var shedsClients = false
         /// The peers that the node considers slow, and therefore queries last.
         var slowPeers: [Int] = []
-        /// The health fault that this node knows for the last node of the cluster, as `gyre status` would show it.
+        /// The health fault of the cluster's last node, as `gyre status` on this node would show it.
         var faultOfLastNode: HealthFault?
 
         var description: String {

@@ -77,7 +77,7 @@ struct MessageTally: Sendable {
         }
     }
 
-    /// The messages of these purposes, each count divided by `divisor`.
+    /// Returns a tally with only the counts of `purposes`, each divided by `divisor`.
     func share(of purposes: [Purpose], per divisor: Int) -> MessageTally {
         var share = MessageTally()
         for purpose in purposes { share.counts[purpose] = self.counts[purpose, default: 0] / Double(divisor) }
@@ -86,7 +86,7 @@ struct MessageTally: Sendable {
 
     var total: Double { Purpose.allCases.reduce(0) { $0 + self.counts[$1, default: 0] } }
 
-    /// The counts that are not zero.
+    /// The nonzero counts, formatted for a report.
     var details: String {
         Purpose.allCases.compactMap { purpose -> String? in
             guard let count = self.counts[purpose], count > 0 else { return nil }

@@ -2,7 +2,7 @@ import GyreBase
 
 /// Counts the messages between nodes that each kind of command causes, and compares them with budgets.
 package final class MessageTrial {
-    /// The cluster sizes. Each key has three owners.
+    /// The cluster sizes that the trial supports. Each key has three owners.
     package static let nodesRange = 3...SimulationOptions.nodesRange.upperBound
 
     /// The maximum number of messages in clusters of up to 6, up to 24, and more than 24 nodes.
@@ -21,7 +21,7 @@ package final class MessageTrial {
 
     private static let transactionBudget = Budget(small: 48, medium: 58, large: 60)
 
-    /// How often each command is sent.
+    /// How many times each command is sent.
     private static let repetitions = 48
     /// How long after its reply a command may still cause messages.
     private static let settleSeconds = 2
@@ -74,8 +74,8 @@ package final class MessageTrial {
         }
     }
 
-    /// A node reads a cached script again once per second of use, however often it runs the script. Those reads have
-    /// their own budget.
+    /// Counts the messages that scripts cause. A node rereads a cached script once in each second in which it runs the
+    /// script. Those reads have their own budget.
     private func countScripts() throws {
         // The first use on each node stores the script.
         for node in 0..<self.nodeCount {
@@ -190,8 +190,8 @@ package final class MessageTrial {
 
     // MARK: - Counting
 
-    /// Records the mean number of messages of `command`, without those that the nodes also send while they are idle.
-    /// Returns the messages of all repetitions.
+    /// Runs `command` `times` times, and reports the mean number of messages, excluding those that idle nodes also
+    /// send. Returns the tally of all repetitions.
     @discardableResult
     private func count(
         _ name: String, _ budget: Budget, times: Int = MessageTrial.repetitions, command: (Int) throws -> Void

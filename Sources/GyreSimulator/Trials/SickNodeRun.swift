@@ -11,7 +11,7 @@ final class SickNodeRun {
     private static let reportMax = TimeSpan.seconds(15)
     /// How soon after the cure all nodes must be healthy.
     private static let recoveryMax = TimeSpan.seconds(30)
-    /// Longer than the timeout of any command.
+    /// How long to wait for outstanding replies. It exceeds the timeout of every command.
     private static let replyMax = TimeSpan.seconds(15)
     /// Commands of each kind per second. `measuringRate` applies while latencies are compared, and `lightRate`
     /// otherwise.

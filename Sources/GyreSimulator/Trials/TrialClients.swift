@@ -10,7 +10,8 @@ enum TrialCommand: String, Sendable {
     case transaction = "transaction"
     case multipleSet = "MSET"
 
-    /// The command of a `transaction` without its two keys. The cluster stores each new script, so the text is constant.
+    /// The `EVAL` command for `transaction`, to which two keys are appended. The script never varies, because the
+    /// cluster stores every distinct script.
     static let script = "EVAL \"INCR KEYS[1];INCR KEYS[2]\" 2"
     /// How many keys of each kind the clients use.
     private static let keyCount: UInt64 = 1_000
@@ -67,7 +68,8 @@ final class TrialClients {
         self.random = random
     }
 
-    /// Sends one command, and lets a random time pass that gives each kind of command the rate `perSecond`.
+    /// Sends one command, and then advances the clock by a random time. On average, each kind of command is sent
+    /// `perSecond` times a second.
     func step(perSecond: Int) throws(Violation) {
         let number = self.samples.count
         let command = self.commands[number % self.commands.count]

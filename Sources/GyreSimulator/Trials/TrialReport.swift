@@ -8,7 +8,7 @@ package struct TrialReport: Sendable {
     /// The targets that were missed.
     package internal(set) var failures: [String] = []
 
-    /// A number that is not negative, with one decimal place.
+    /// Formats a non-negative number with one decimal place.
     static func text(_ number: Double) -> String {
         let tenths = Int((number * 10).rounded())
         return "\(tenths / 10).\(tenths % 10)"

@@ -18,7 +18,8 @@ struct SimDisk: Sendable {
     private(set) var isBusy = false
     /// Whether the group that is being written is answered without a sync.
     private(set) var skipsSync = false
-    /// How many groups needed a sync for a record or a transaction's entry. The node's periodic work does not count.
+    /// The number of syncs that included a record or a transaction's entry. Syncs caused only by the node's periodic
+    /// work do not count.
     private(set) var dataSyncs = 0
     /// Replies that wait for the current sync.
     private var due: [StorageReply] = []
@@ -28,7 +29,7 @@ struct SimDisk: Sendable {
     private var repairs: Set<RecordDigest> = []
     /// The tags of hint writes, for the injected bug `countHintInMemory`.
     private var hintTags: Set<StorageTag> = []
-    /// The durable record of each corrupted object from before its corruption.
+    /// For each corrupted object, the record that was on disk before the corruption.
     private var beforeRot: [ObjectName: Siblings] = [:]
     private let bug: PlantedBug?
     private let syncMost: TimeSpan
@@ -104,8 +105,8 @@ struct SimDisk: Sendable {
 
     // MARK: - Latencies
 
-    /// Draws the latency of a read, before and after the lookup. One read in 32 is delayed for long, as if it waited
-    /// for the other reads of its batch.
+    /// Draws the two parts of a read's latency: `before` the lookup, and the `rest` until the reply. For one read in
+    /// 32, `rest` is much longer, as if it waited for the other reads of its batch.
     mutating func drawRead() -> (before: TimeSpan, rest: TimeSpan) {
         // Keep the random draws unchanged in runs with an injected bug, so that their seeds still expose it.
         guard self.bug == nil else { return (.microseconds(self.random.within(50...500)), .zero) }

@@ -54,7 +54,7 @@ final class SimNode {
     var wallOffset: Int64
     /// The root from which the random stream of each incarnation is split.
     let randomRoot: SeededRandom
-    /// The N that the node last used for reads. Nil until the ring specifies one.
+    /// The N that the node last used for reads. Nil until the ring specifies N.
     var replicas: Int?
     /// The time of the node's last start.
     var startedAt = Instant.start
@@ -68,9 +68,9 @@ final class SimNode {
     var diskResumesAt = Instant.start
     /// The machine's current lasting fault, if any.
     var sickness: Sickness?
-    /// Counts the cures, so that an event of an earlier sickness does not affect a later one.
+    /// Incremented whenever a `Sickness` ends, so that its scheduled events do not affect a later one.
     var sicknessEpisode: UInt64 = 0
-    /// The work that its hung disk completes after the cure.
+    /// The disk events that are deferred while the disk is hung.
     var hungDiskEvents: [WorldEvent] = []
 
     /// What a process holds in memory.
@@ -88,7 +88,7 @@ final class SimNode {
         }
     }
 
-    /// Identifies the current process among those of all machines.
+    /// A number that identifies the current incarnation uniquely across all machines.
     var process: Int { Int(self.incarnationNumber) << 16 | self.index }
 
     init(index: Int, network: Int, id: NodeID, disk: SimDisk, wallOffset: Int64, isSpare: Bool, random: SeededRandom) {
@@ -110,7 +110,7 @@ final class SimNode {
         self.id = newID
     }
 
-    /// Also loses the data stored next to the store: the cluster ID, the format and the earlier identity.
+    /// Erases the data stored next to the store: the cluster ID, the format and the earlier identity.
     func forgetIdentityFile() {
         self.replaces = nil
         self.clusterID = nil

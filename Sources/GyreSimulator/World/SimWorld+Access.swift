@@ -20,7 +20,7 @@ struct SimRight: Hashable {
 
 /// The changes that operators have made to users in a run.
 struct SimUsers {
-    /// A permission that a node has once seen a user have, for the injected bug `rememberRights`.
+    /// A permission that a node has cached for a user, for the injected bug `rememberRights`.
     struct Memory: Hashable {
         let node: Int
         let user: UserName
@@ -53,7 +53,7 @@ extension SimWorld {
         do { return try BucketName(ByteBuffer(string: text)) } catch { preconditionFailure("\(text) is a name") }
     }
 
-    /// The user as which a client reads and writes. Nil means unrestricted access.
+    /// The user that a client acts as. Nil means unrestricted access.
     func user(of client: Int) -> UserName? {
         self.plan.managesUsers ? Self.user("u\(client % Self.userCount)") : nil
     }

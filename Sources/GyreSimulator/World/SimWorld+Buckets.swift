@@ -34,7 +34,8 @@ extension SimWorld {
             guard let kept = durable[record.name], kept.version >= record.version else {
                 throw Violation("INV 12", "node \(index) acknowledged a bucket change that is not on its disk")
             }
-            // The report has one version for the whole record, but the disk has the version of each property.
+            // Remember the record from the disk, which has a version for each property. The report has only one for the
+            // whole record.
             let known = self.acknowledgedBuckets[record.name] ?? kept
             self.acknowledgedBuckets[record.name] = known.merged(with: kept)
         }
@@ -46,7 +47,8 @@ extension SimWorld {
         }
     }
 
-    /// INV 12: all nodes know the same properties, keep them on disk, and no acknowledged change is lost to an older one.
+    /// INV 12: all nodes have the same bucket properties in memory and on disk, and no older change has overwritten an
+    /// acknowledged one.
     func convergeBuckets() throws(Violation) {
         try self.poll(until: self.queue.now.advanced(by: Self.bucketAgreementMost), isDone: { self.bucketsAreEqual })
         try self.run(until: self.queue.now.advanced(by: .seconds(1)))

@@ -46,7 +46,8 @@ extension SimWorld {
         self.ask(self.operations.count - 1)
     }
 
-    /// Records the writes that precede an operation.
+    /// Saves in `operation` the writes of its key that have been made so far, against which its result is later
+    /// checked.
     func noteBefore(_ operation: inout ClientOperation) {
         operation.before = self.acknowledgedWrites(operation.key)
         operation.putsBefore = self.oracle.keys[operation.key].entries.count
@@ -102,14 +103,15 @@ extension SimWorld {
             case .put(let write):
                 let copies = try self.oracle.onPutStored(
                     write: write, name: name, acks: owed, durable: durable)
-                // Check the timestamp only if the write waited for a peer, or if there are none. Otherwise the node may
-                // not have learned its peers' clocks yet.
+                // Check the write's timestamp only if the write waited for a peer, or if the cluster has one node.
+                // Otherwise the node may not have learned its peers' clocks yet.
                 if self.plan.keepsOrder, needed > 1 || self.nodes.count == 1 {
                     try self.oracle.checkOrder(
                         of: write, name: name, after: operation.before.map(\.write), among: operation.putsBefore,
                         isAlone: self.nodes.count == 1)
                 }
-                // A read of the owners may miss a copy on a fallback node.
+                // A write that may have counted fallback nodes is recorded with 0 owners, because a read of the owners
+                // can miss it.
                 let size = if case .write(let request) = operation.request { request.sizes.all } else { QuorumSize.one }
                 self.acknowledge(
                     Acknowledged(write: write, writes: self.isStrict(operation) ? Int(needed) : 0, size: size),
@@ -215,7 +217,7 @@ extension SimWorld {
         case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull,
             .clocksDisagree, .readOnly, .longList, .missingSegment, .lockBusy, .conflict, .unexpectedResponse:
             if case .unavailable = failure { self.mark(.unavailable) }
-            // If the only fault is a change of N, every owner is reachable.
+            // If the only fault is a change of N, every owner is reachable, so the request must not fail.
             if self.plan.faults == [.replicas], self.plan.nodeCount > 1, operation.request.name != nil,
                 !failure.isOfRequest
             {

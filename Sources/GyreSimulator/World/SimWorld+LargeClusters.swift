@@ -2,7 +2,8 @@ import GyreBase
 
 /// Shortcuts that limit the cost of simulating a large cluster.
 extension SimWorld {
-    /// The members through which the final reads of a run go: all of a small cluster, and a sample of a large one.
+    /// The members that coordinate the final reads of a run: all members of a small cluster, or a sample of a large
+    /// one.
     var finalReaders: [SimNode] {
         let members = self.members
         let count = SimulationOptions.smallNodesRange.upperBound
@@ -10,7 +11,8 @@ extension SimWorld {
         return (0..<count).map { members[$0 * (members.count - 1) / (count - 1)] }
     }
 
-    /// Runs until `limit`, or until a condition on all nodes holds. A large cluster tests it only once per tick.
+    /// Runs until `limit`, or until `isDone` is true. In a large cluster, `isDone` is evaluated once per tick instead
+    /// of after every event.
     func poll(until limit: Instant, isDone: () -> Bool) throws(Violation) {
         guard self.plan.isLarge else { return try self.run(until: limit, isDone: isDone) }
         while self.queue.now < limit, !isDone() {
@@ -25,7 +27,7 @@ extension SimWorld {
 }
 
 extension SimulationPlan {
-    /// Whether the cluster is larger than any that a seed draws.
+    /// Whether the cluster has more nodes than a randomly drawn cluster can have.
     var isLarge: Bool { self.nodeCount > SimulationOptions.smallNodesRange.upperBound }
 
     /// Gives a large cluster more partitions, and enough keys and clients for most faults to hit an owner.

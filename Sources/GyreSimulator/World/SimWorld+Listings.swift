@@ -7,7 +7,7 @@ struct Listing: Sendable {
     /// The keys that the listing must include. Each has a write that was acknowledged before the listing began, by
     /// enough owners that every read sees it.
     let due: [Int]
-    /// The keys of the pages so far.
+    /// The keys that the listing has returned so far.
     var shown: Set<ByteBuffer> = []
 }
 

@@ -13,7 +13,7 @@ enum OperatorRequest: Hashable {
     case leave(Int)
     /// The dead node is permanently removed.
     case remove(NodeID)
-    /// The machine replaces another node, which is either dead or leaves.
+    /// The machine replaces another node, which is dead or will leave.
     case takePlace(Int, of: NodeID, isDead: Bool)
     /// N changes to this value.
     case replicas(Int)
@@ -213,7 +213,7 @@ extension SimWorld {
         return true
     }
 
-    /// INV 2: when an owner collects a tombstone, no member still has a write that it covers.
+    /// INV 2: when an owner garbage-collects a tombstone, no member may still store a write that the tombstone deleted.
     private func checkCollection(of name: ObjectName, at index: Int) throws(Violation) {
         self.mark(.tombstoneCollected)
         let others = self.members.filter { $0.index != index }
@@ -232,7 +232,8 @@ extension SimWorld {
             }
             self.mark(.rangeRemoved)
             if let key = self.oracle.index(of: object.name) { self.handedOver[key, default: 0] += 1 }
-            // A record that was corrupted before the comparison could not be sent to the owners.
+            // Skip a record that was already corrupt at the anti-entropy comparison, because it could not be sent to
+            // the owners.
             guard object.digest != nil else { continue }
             let receivers = owners.filter { $0 != index }
             guard !receivers.isEmpty else {

@@ -8,7 +8,8 @@ extension SimWorld {
         var planRandom = root.split("plan")
         var plan = SimulationPlan(options: options, random: &planRandom)
         var replicaRandom = root.split("replicas")
-        // With all families enabled, only one run in three changes N, because that needs all nodes to be up at times.
+        // With all fault families enabled, only one run in three changes N, because such a change needs periods in
+        // which all nodes are up.
         if options.faults.contains(.replicas), options.plantedBug?.isOfReplicas ?? true,
             !options.hasAllFaults || replicaRandom.chance(1, in: 3)
         {
@@ -49,7 +50,8 @@ extension SimWorld {
         var upgradeRandom = root.split("upgrade")
         if options.drawsUpgrade(&upgradeRandom) {
             plan.drawUpgrade(options, oldest: .unversioned, &upgradeRandom)
-            // Most formats changed something that only Redis clients use.
+            // Enable Redis clients in half of the upgrade runs, because most format versions affect only Redis
+            // commands.
             if upgradeRandom.chance(1, in: 2) { plan.speaksRedis = true }
         }
         plan.restrictWorkloadToFormat()

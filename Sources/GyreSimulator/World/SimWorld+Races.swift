@@ -8,9 +8,9 @@ import NIOCore
 struct Race {
     /// The goal of the race.
     enum Prize {
-        /// Create the key if it is absent.
+        /// Each client tries to create the key if it is absent.
         case first
-        /// Read the value and delete it.
+        /// Each client tries to read the value and then delete it.
         case token
         /// One client deletes the value while another rewrites it, as a TTL extension does. The value must end up
         /// deleted.
@@ -25,7 +25,8 @@ struct Race {
         var context: VersionVector?
         /// How many times the client renews its lock before it writes, as a long script does.
         var renewals = 0
-        /// The incarnation of the node in which the client read. The client runs in that process, and stops with it.
+        /// The node's incarnation at the time of the client's read. The client runs inside that process, and stops with
+        /// it.
         var incarnation: UInt64 = 0
         var isOver = false
         /// Whether the client received a definite outcome.
@@ -35,12 +36,12 @@ struct Race {
     let prize: Prize
     let name: ObjectName
     var runners: [Runner] = []
-    /// Whether the race can start, which requires the contested value, if any, to be stored.
+    /// Whether the runners may start. If they compete for an existing value, that value must be stored first.
     var isOpen: Bool
     /// The index of the winning runner.
     var winner: Int?
-    /// The world's `lockedByFew` count when the race began: the locked writes made while most owners were considered
-    /// dead.
+    /// The value of `SimWorld.lockedByFew` when the race began. It counts the locked writes made while most owners were
+    /// considered dead.
     let lockedByFew: UInt64
 }
 
@@ -168,7 +169,7 @@ extension SimWorld {
         self.races[number].winner = runner
     }
 
-    /// Checks that the value is deleted once both runners have a definite outcome, in either order.
+    /// Checks that the value is deleted once both runners have a definite outcome, whichever of them wrote first.
     private func checkRemoved(_ race: Race) throws(Violation) {
         guard race.runners.allSatisfy(\.isTold), self.isDecidedOnce(since: race.lockedByFew) else { return }
         var merged = Siblings()
@@ -179,9 +180,9 @@ extension SimWorld {
         }
     }
 
-    /// Whether at most one side of a partition could write since the count `lockedByFew` was taken. Otherwise each side
-    /// proceeds alone, and their writes are merged later. That also happens if most owners are down and return after
-    /// the others have continued without them.
+    /// Whether locks have been exclusive since `SimWorld.lockedByFew` had the given value. If not, both sides of a
+    /// network partition may have written, and their writes are merged later. The same happens if most owners are down
+    /// and return after the others have continued without them.
     func isDecidedOnce(since lockedByFew: UInt64) -> Bool {
         guard self.lockedByFew == lockedByFew else { return false }
         return !self.plan.faults.contains(.network)

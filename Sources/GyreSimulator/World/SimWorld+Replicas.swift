@@ -9,7 +9,7 @@ import NIOCore
 
 /// Operators raise and lower N while clients keep working.
 extension SimWorld {
-    /// N, once all nodes agree.
+    /// The cluster's current N. It is reliable only once all nodes agree on the ring.
     var replicas: Int {
         guard self.plan.faults.contains(.replicas) else { return self.plan.replicas }
         return self.witness?.incarnation?.node.ringState.replicas ?? self.plan.replicas
@@ -55,9 +55,9 @@ extension SimWorld {
         }
     }
 
-    /// Checks INV 5 when reads switch to a ring with a different N: any R of the new owners must include one with each
-    /// write that reads must see. Clients would seldom detect a violation, because the handover completes a moment
-    /// later.
+    /// Checks INV 5 when reads switch to a ring with a different N. Each write that reads must see has to be on at
+    /// least one node of every set of R new owners. Clients would seldom detect a violation, because the handover
+    /// completes a moment later.
     private func checkOverlap(of key: Int, at index: Int, replicas: Int) throws(Violation) {
         let name = self.workload.names[key]
         var records: [NaiveRecord] = []

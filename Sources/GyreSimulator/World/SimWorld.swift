@@ -37,17 +37,17 @@ final class SimWorld {
     var operations: [ClientOperation] = []
     /// Checks all records and replies against the history of writes.
     var oracle: Oracle
-    /// Draws faults.
+    /// The random stream for faults.
     var faultRandom: SeededRandom
-    /// Draws the timings that are not faults, such as handshakes and client latencies.
+    /// The random stream for timings other than faults, such as those of handshakes and clients.
     var random: SeededRandom
-    /// Draws the restarts of an upgrade.
+    /// The random stream for the restarts of an upgrade.
     var upgradeRandom: SeededRandom
-    /// Draws changes of buckets.
+    /// The random stream for changes to bucket properties.
     var bucketRandom: SeededRandom
-    /// Draws the latencies of clock messages, separately from all other draws.
+    /// The random stream for the latencies of clock messages.
     var clockRandom: SeededRandom
-    /// Draws listings, separately from all other draws.
+    /// The random stream for key listings.
     var listRandom: SeededRandom
     /// The bucket clear in progress, if any.
     var clearing: Clearing?
@@ -55,7 +55,7 @@ final class SimWorld {
     /// All races between clients so far.
     var races: [Race] = []
     var raceRandom: SeededRandom
-    /// The number of locks that earlier incarnations of the nodes obtained from too few owners.
+    /// The sum of the `lockedByFew` counters of all stopped incarnations.
     var lockedByFewBefore: UInt64 = 0
     /// The history of the Redis clients.
     var redis: RedisHistory
@@ -63,7 +63,7 @@ final class SimWorld {
     var strictClients: StrictClients?
     /// The backups of the backup workload.
     var backups: SimBackups?
-    /// Draws the switches between strict mode and available mode.
+    /// The random stream for switches between strict mode and available mode.
     var modeRandom: SeededRandom
     /// Holds and drops messages while a schedule runs.
     var messageFilter: MessageFilter?
@@ -87,7 +87,7 @@ final class SimWorld {
     var marks: [CoverageMark: UInt64] = [:]
     /// Whether clients keep sending requests.
     var isServing = false
-    /// Whether clients work without faults for the moment.
+    /// Whether fault injection is suspended while the clients keep running.
     var isCalm = false
     /// Counts network partitions, so that the scheduled end of an old one does not end a new one.
     var partitionNumber: UInt64 = 0
@@ -100,7 +100,8 @@ final class SimWorld {
     /// The ring change steps at which a node has crashed in this run.
     var stepsCrashed: [RingStep] = []
 
-    /// The acknowledged writes of each key. `acknowledgedCopies` has the number of disks that had each write.
+    /// The acknowledged writes of each key. `acknowledgedCopies` counts the disks that had each write when it was
+    /// acknowledged.
     var acknowledged: [[Acknowledged]]
     var acknowledgedCopies: [UInt64: Int] = [:]
     /// The only node whose disk may be lost or corrupted in this run. The replicas cannot tolerate damage to more than
@@ -283,7 +284,8 @@ final class SimWorld {
             recovered.mayHaveForgotten = true
             recovered.isAuthorUnused = true
         }
-        // Keep the node's author ID, because a new one would hide the injected bugs that forget dots.
+        // Make the node keep its author ID. With a new ID, reissued dots would not clash, which would hide the injected
+        // bugs that reissue them.
         if self.options.plantedBug != nil { recovered.isAuthorUnused = true }
         var known: [MemberRecord] = []
         if let bytes = recovered.members {

@@ -3,7 +3,8 @@ import GyreMessages
 import GyreNode
 
 extension SimulationPlan {
-    /// The settings of a node. Random runs use small limits and short intervals, so that a short run reaches them.
+    /// The settings of a node. Random runs use small limits and short intervals, so that even a short run hits the
+    /// limits and fires the timers.
     func nodeOptions(quorum: Quorum) -> NodeOptions {
         var options = NodeOptions(quorum: quorum, cluster: "simulated")
         if self.isStrictRedis { options.isRedisStrict = true }

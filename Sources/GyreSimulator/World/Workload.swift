@@ -16,7 +16,7 @@ struct ClientOperation: Sendable {
         case access
     }
 
-    /// The client, or nil for the final reads of a run.
+    /// The index of the client, or nil for the final reads of a run.
     let client: Int?
     let kind: Kind
     /// The key's index.
@@ -36,9 +36,9 @@ struct ClientOperation: Sendable {
     var before: [Acknowledged] = []
     /// The number of puts of the key that had reached a disk before this operation began.
     var putsBefore = 0
-    /// How often a former owner had handed the key over and removed it before this operation began.
+    /// The key's count in `SimWorld.handedOver` when this operation began.
     var handedOverBefore = 0
-    /// The writes that a delete's context covers, which it must have removed once it is acknowledged.
+    /// For a delete, the writes that its causal context covers. An acknowledged delete must have removed them.
     var declared = BitSet()
     /// The listing to which this page request belongs.
     var listing: Listing?

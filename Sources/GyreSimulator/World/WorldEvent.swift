@@ -38,15 +38,15 @@ enum WorldEvent {
     case strike(FaultClass, node: Int)
     /// A paused node continues.
     case resume(node: Int, incarnation: UInt64)
-    /// The sickness of a machine ends.
+    /// A machine's `Sickness` ends.
     case cure(node: Int, episode: UInt64)
     /// The next of a node's repeated pauses begins.
     case pauseAgain(node: Int, episode: UInt64)
-    /// The partition with this number ends.
+    /// The network partition with this number ends.
     case mend(number: UInt64)
     /// A node starts.
     case start(node: Int)
-    /// A runner in a race takes its next step.
+    /// A client in a `Race` takes its next step.
     case race(Int, runner: Int)
     /// The Redis clients send their next commands.
     case redisClient
@@ -60,6 +60,6 @@ enum WorldEvent {
     case redis(node: Int, incarnation: UInt64, () throws(Violation) -> Void)
     /// An operator sends or repeats a request.
     case operatorSpeaks(OperatorRequest)
-    /// The clients' phase ends.
+    /// The phase in which clients run under faults ends.
     case heal
 }
