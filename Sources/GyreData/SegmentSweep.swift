@@ -158,8 +158,10 @@ final class SegmentSweep {
         }
     }
 
-    /// Records the segments that a registered list references. Returns false if they are unknown, or if an earlier
-    /// value of the key may still reappear.
+    /// Removes the segments that the list at `key` references from the family's candidates for deletion.
+    ///
+    /// Returns false if deleting is unsafe: the list cannot be decoded, its siblings are not merged by the `lww` rules,
+    /// or the key may only have expired, so that a concurrent `PERSIST` or a corrected clock could bring it back.
     private func note(_ key: KeyState, in family: Family) -> Bool {
         var key = key
         let before = self.last.lasting[key.name]

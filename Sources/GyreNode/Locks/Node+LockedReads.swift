@@ -38,8 +38,9 @@ extension Node {
     /// Tries the quick path, for a lock that needs only this node and one other owner. Returns false if it does not
     /// apply.
     ///
-    /// This node takes its local grant first, and the other owner returns its digest with its grant. That digest is
-    /// valid because both grants stood when it was read. Neither request is queued, so this order cannot deadlock.
+    /// This node locks the key locally, and then asks the other owner to lock it and return its digest in one reply.
+    /// The digest is valid because it is read while the key is locked on both nodes. Neither step waits for a key that
+    /// is already locked, so locking locally first cannot deadlock.
     mutating func lockQuickly(_ index: Int) -> Bool {
         let tag = self.locks.tag(index)
         let name = self.locks[index].name

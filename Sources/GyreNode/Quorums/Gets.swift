@@ -13,7 +13,8 @@ extension Node {
         let index = self.gets.place(operation)
         self.gets[index].readAt = self.now.wall
         if operation.strictRequest != nil { self.gets[index].promised = self.promiseToWriters(of: operation.name) }
-        // Disable hedging: an extra replica would send another copy of a large journal, or an unneeded value.
+        // Mark the get as hedged, so that it never asks an extra replica. That replica would resend a large journal
+        // (`isLoad`), or send a value that the caller does not need (`skipsValues`).
         if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)

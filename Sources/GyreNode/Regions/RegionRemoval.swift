@@ -40,8 +40,8 @@ final class RegionRemoval {
     }
 }
 
-/// Removing another region. Writes that it has not sent are lost for the remaining regions, so a running region is
-/// asked first.
+/// Removes another region. Writes that it has not yet sent never reach the remaining regions. If it is still running,
+/// it is therefore removed only after its nodes report no unsent writes, or with `--force`.
 extension Node {
     /// Marks a region as removed, and answers when the disk has the mark.
     mutating func removeRegion(_ region: String, _ target: ReplyTarget) {
