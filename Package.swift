@@ -66,6 +66,13 @@ func tests(_ name: String, _ needs: [Target.Dependency], data: [String] = []) ->
     .testTarget(name: name, dependencies: needs + ["SerialTests"], exclude: data, swiftSettings: settings)
 }
 
+/// The functions of LevelDB whose calls go to CLevelLog: `Version::UpdateStats`, `ReadBlock` and `Table::Open`.
+let wrappedLevelDBFunctions = [
+    "_ZN7leveldb7Version11UpdateStatsERKNS0_8GetStatsE",
+    "_ZN7leveldb9ReadBlockEPNS_16RandomAccessFileERKNS_11ReadOptionsERKNS_11BlockHandleEPNS_13BlockContentsE",
+    "_ZN7leveldb5Table4OpenERKNS_7OptionsEPNS_16RandomAccessFileEmPPS0_",
+]
+
 let package = Package(
     name: "gyre",
     // For GyreClient, which uses `Int128` and `Mutex`. Only Linux is tested.
@@ -119,7 +126,7 @@ let package = Package(
         .target(
             name: "CLevelLog", publicHeadersPath: "include",
             linkerSettings: [":libleveldb.a", ":libsnappy.a", "stdc++"].map { .linkedLibrary($0) }
-                + [.unsafeFlags(["-Xlinker", "--wrap=_ZN7leveldb7Version11UpdateStatsERKNS0_8GetStatsE"]), fastLinker]),
+                + [.unsafeFlags(wrappedLevelDBFunctions.flatMap { ["-Xlinker", "--wrap=" + $0] }), fastLinker]),
 
         module("GyreBase", ["CXXHash", nioCore]),
         module("GyreCausality", ["GyreBase", nioCore]),

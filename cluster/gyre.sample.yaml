@@ -168,6 +168,9 @@ strict-redis: on
 # takes a millisecond or more.
 # send-early: off
 
+# Whether the node repairs a damaged store by itself. It keeps what it replaces in DATA/damaged-N.
+# auto-repair: on
+
 # How long expired values stay on disk before they are removed.
 # expiry-delay: 2m
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "damage.h"
 #include "files.h"
 
 namespace gyre {
@@ -11,12 +12,16 @@ namespace gyre {
 class GrownLog final : public leveldb::WritableFile {
   public:
     /// `is_lost` is common to all logs of a database, and outlives them.
-    GrownLog(std::string name, int descriptor, size_t step, std::atomic<bool> &is_lost, Shortage &shortage)
+    GrownLog(
+        std::string name, int descriptor, size_t step, std::atomic<bool> &is_lost, Shortage &shortage, FileWatch &watch)
         : name_(std::move(name)),
           descriptor_(descriptor),
           step_(step),
           is_lost_(is_lost),
-          shortage_(shortage) {}
+          shortage_(shortage),
+          watch_(watch) {
+        watch_.begin(name_, descriptor_);
+    }
 
     ~GrownLog() override {
         if (descriptor_ >= 0) Close();
@@ -36,6 +41,7 @@ class GrownLog final : public leveldb::WritableFile {
         if (status.ok()) status = writeAll(descriptor_, name_, waiting_.data(), waiting_.size(), end_, shortage_);
         if (!status.ok()) return status;
         end_ += waiting_.size();
+        watch_.noteLength(std::max(end_, length_));
         waiting_.clear();
         is_synced_ = false;
         return status;
@@ -54,6 +60,7 @@ class GrownLog final : public leveldb::WritableFile {
     /// goes to the next log alone, and those before it would be anywhere.
     Status Close() override {
         Status status = Flush();
+        watch_.end(descriptor_);
         if (status.ok() && !is_synced_ && fdatasync(descriptor_) != 0) status = failure(name_);
         if (!status.ok()) is_lost_ = true;
         // A log that was closed ends where its last record does; that this is late after a power cut harms nobody.
@@ -88,6 +95,7 @@ class GrownLog final : public leveldb::WritableFile {
     bool is_synced_ = true;
     std::atomic<bool> &is_lost_;
     Shortage &shortage_;
+    FileWatch &watch_;
 };
 
 }  // namespace gyre

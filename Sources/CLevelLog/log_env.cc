@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <memory>
 #include <new>
+#include <utility>
 
 #include "grown_log.h"
 #include "info_log.h"
@@ -28,12 +29,13 @@ class ServingEnv final : public leveldb::EnvWrapper {
         : EnvWrapper(base), step_(step), tablesOpen_(tablesOpenMax), shortage_(spare) {}
 
     Status NewRandomAccessFile(const std::string &name, leveldb::RandomAccessFile **result) override {
-        return TableReader::open(name, tablesOpen_, shortage_, result);
+        return TableReader::open(name, tablesOpen_, shortage_, damaged_, result);
     }
 
     Status NewWritableFile(const std::string &name, leveldb::WritableFile **result) override {
         *result = nullptr;
-        const int descriptor = openFile(name, O_WRONLY | O_CREAT | O_TRUNC, shortage_);
+        const bool isManifest = name.compare(name.rfind('/') + 1, 9, "MANIFEST-") == 0;
+        const int descriptor = openFile(name, (isManifest ? O_RDWR : O_WRONLY) | O_CREAT | O_TRUNC, shortage_);
         if (descriptor < 0) return failure(name);
         if (Ends(name, ".log")) {
             // LevelDB syncs the directory for its manifest alone; until then a power cut could take the whole log.
@@ -42,12 +44,12 @@ class ServingEnv final : public leveldb::EnvWrapper {
                 close(descriptor);
                 return status;
             }
-            *result = new GrownLog(name, descriptor, step_, is_lost_, shortage_);
+            *result = new GrownLog(name, descriptor, step_, is_lost_, shortage_, log_);
             logs_.fetch_add(1, std::memory_order_relaxed);
         } else if (Ends(name, ".ldb")) {
             *result = new SteadyTable(name, descriptor, rest_, *merged_, shortage_);
         } else {
-            *result = new PlainFile(name, descriptor, shortage_);
+            *result = new PlainFile(name, descriptor, shortage_, isManifest ? &manifest_ : nullptr);
         }
         return Status::OK();
     }
@@ -68,6 +70,26 @@ class ServingEnv final : public leveldb::EnvWrapper {
         return target()->RemoveFile(name);
     }
 
+    /// Counts the logs again before LevelDB removes obsolete files, because it does not remove one that is already gone.
+    Status GetChildren(const std::string &directory, std::vector<std::string> *names) override {
+        Status status = target()->GetChildren(directory, names);
+        const auto isLog = [](const std::string &name) { return Ends(name, ".log"); };
+        if (status.ok()) logs_ = static_cast<int>(std::count_if(names->begin(), names->end(), isLog));
+        return status;
+    }
+
+    /// While compactions are held, the one that LevelDB schedules does not begin.
+    void holdCompactions(bool holds) {
+        std::unique_lock<std::mutex> lock(holdMutex_);
+        holds_ = holds;
+        Work *work = holds ? nullptr : std::exchange(held_, nullptr);
+        lock.unlock();
+        if (work != nullptr) EnvWrapper::Schedule(&ServingEnv::Run, work);
+    }
+
+    const DamagedTables &damaged() const { return damaged_; }
+    const FileWatch &log() const { return log_; }
+    const FileWatch &manifest() const { return manifest_; }
     bool isFlushing() const { return logs_.load(std::memory_order_relaxed) > 1; }
 
     Shortage &shortage() { return shortage_; }
@@ -81,7 +103,12 @@ class ServingEnv final : public leveldb::EnvWrapper {
     void Schedule(void (*function)(void *), void *argument) override {
         auto *work = new (std::nothrow) Work{function, argument, merged_};
         if (work == nullptr) return EnvWrapper::Schedule(function, argument);
-        EnvWrapper::Schedule(&ServingEnv::Run, work);
+        const std::lock_guard<std::mutex> lock(holdMutex_);
+        if (holds_) {
+            held_ = work;
+        } else {
+            EnvWrapper::Schedule(&ServingEnv::Run, work);
+        }
     }
 
   private:
@@ -116,6 +143,13 @@ class ServingEnv final : public leveldb::EnvWrapper {
     /// Shared with the work, since the database may be closed as soon as its last merge has returned.
     const std::shared_ptr<MergedBytes> merged_ = std::make_shared<MergedBytes>();
     std::atomic<int> logs_{0};
+    DamagedTables damaged_;
+    FileWatch log_;
+    FileWatch manifest_;
+    std::mutex holdMutex_;
+    bool holds_ = false;
+    /// LevelDB schedules only one compaction at a time.
+    Work *held_ = nullptr;
 };
 
 static ServingEnv &serving(leveldb_env_t *env) { return *static_cast<ServingEnv *>(env->rep); }
@@ -160,3 +194,13 @@ bool gyre_log_env_is_flushing(leveldb_env_t *env) { return serving(env).isFlushi
 uint64_t gyre_log_env_merged_bytes(leveldb_env_t *env) { return serving(env).mergedBytes(); }
 
 void gyre_log_env_set_waits(leveldb_env_t *env, bool waits) { serving(env).shortage().setWaits(waits); }
+
+void gyre_log_env_hold_compactions(leveldb_env_t *env, bool holds) { serving(env).holdCompactions(holds); }
+
+size_t gyre_log_env_damaged_tables(leveldb_env_t *env, uint64_t *numbers, size_t capacity) {
+    return serving(env).damaged().copy(numbers, capacity);
+}
+
+bool gyre_log_env_has_lost_log(leveldb_env_t *env) { return serving(env).log().isLost(); }
+
+bool gyre_log_env_has_lost_manifest(leveldb_env_t *env) { return serving(env).manifest().isLost(); }

@@ -1,6 +1,7 @@
 #ifndef GYRE_TABLE_READER_H
 #define GYRE_TABLE_READER_H
 
+#include "damage.h"
 #include "files.h"
 
 namespace gyre {
@@ -25,16 +26,27 @@ class DescriptorBudget {
 /// "not found" for a table that is gone, and LevelDB takes that for a key that is not there.
 class TableReader final : public leveldb::RandomAccessFile {
   public:
+    /// The reader that this thread has used last. It may have been destroyed since.
+    static inline thread_local const TableReader *last = nullptr;
+
     static Status open(
-        const std::string &name, DescriptorBudget &budget, Shortage &shortage, leveldb::RandomAccessFile **result) {
+        const std::string &name, DescriptorBudget &budget, Shortage &shortage, DamagedTables &damaged,
+        leveldb::RandomAccessFile **result) {
         *result = nullptr;
         const int descriptor = openFile(name, O_RDONLY, shortage);
-        if (descriptor < 0) return fault(name, errno, "cannot open the file");
+        if (descriptor < 0) {
+            Status status = fault(name, errno, "cannot open the file");
+            // After any failure, LevelDB tries the suffix that tables had before version 1.14.
+            if (status.IsCorruption() && name.compare(name.size() - 4, 4, ".sst") != 0) damaged.add(name);
+            return status;
+        }
         const bool isKept = budget.take();
         if (!isKept) close(descriptor);
-        *result = new TableReader(name, isKept ? descriptor : -1, budget, shortage);
+        *result = new TableReader(name, isKept ? descriptor : -1, budget, shortage, damaged);
         return Status::OK();
     }
+
+    void noteDamage() const { damaged_.add(name_); }
 
     ~TableReader() override {
         if (descriptor_ < 0) return;
@@ -43,6 +55,7 @@ class TableReader final : public leveldb::RandomAccessFile {
     }
 
     Status Read(uint64_t offset, size_t count, Slice *result, char *scratch) const override {
+        last = this;
         *result = Slice(scratch, 0);
         const int descriptor = descriptor_ >= 0 ? descriptor_ : openFile(name_, O_RDONLY, shortage_);
         if (descriptor < 0) return fault(name_, errno, "cannot open the file");
@@ -64,8 +77,8 @@ class TableReader final : public leveldb::RandomAccessFile {
     }
 
   private:
-    TableReader(std::string name, int descriptor, DescriptorBudget &budget, Shortage &shortage)
-        : name_(std::move(name)), descriptor_(descriptor), budget_(budget), shortage_(shortage) {}
+    TableReader(std::string name, int descriptor, DescriptorBudget &budget, Shortage &shortage, DamagedTables &damaged)
+        : name_(std::move(name)), descriptor_(descriptor), budget_(budget), shortage_(shortage), damaged_(damaged) {}
 
     /// What the process lacks says nothing about the table.
     static Status fault(const std::string &name, int error, const std::string &what) {
@@ -81,6 +94,7 @@ class TableReader final : public leveldb::RandomAccessFile {
     const int descriptor_;
     DescriptorBudget &budget_;
     Shortage &shortage_;
+    DamagedTables &damaged_;
 };
 
 }  // namespace gyre

@@ -87,8 +87,12 @@ extension FormatVersion {
     /// Owners report ballots that they have promised but not stored, nodes probe each other's clocks, and puts carry
     /// more conditions.
     package static let openPromises = Self(rawValue: 26)
+    /// Nodes tell each other which parts of a salvaged store are missing, and which lease numbers they have stored. An
+    /// older program would take a lost key for an absent one, so it cannot open a store while that has gaps.
+    package static let gaps = Self(rawValue: 27)
+
     /// The newest format that this program reads. It writes this format once all members can read it.
-    package static let newest = Self.openPromises
+    package static let newest = Self.gaps
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -118,6 +122,7 @@ extension FormatVersion {
         Row(.backupCuts, firstRelease: "0.21.0", diskUpgrade: .never),
         Row(.tracking, firstRelease: "0.22.0", diskUpgrade: .never),
         Row(.openPromises, firstRelease: "0.23.0", diskUpgrade: .never),
+        Row(.gaps, firstRelease: "0.24.0", diskUpgrade: .never),
     ]
 }
 

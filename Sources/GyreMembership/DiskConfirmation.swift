@@ -4,7 +4,7 @@ package import GyreBase
 /// (`MemberRecord.leased`) that other members remember for this node. The node does not publish its number during the
 /// check.
 package struct DiskConfirmation: Sendable {
-    /// The lease number that the disk had at startup.
+    /// The highest lease number that the disk can have published before this start.
     let floor: UInt64
     /// The members that remember a lease number no higher than `floor`.
     package private(set) var confirmers: Set<NodeID> = []
@@ -27,8 +27,11 @@ extension Membership {
     ///
     /// Otherwise, a member that remembers no number would learn it from this node and report it back, which would
     /// falsely confirm the disk.
-    package mutating func withholdLease() {
-        self.confirmation = DiskConfirmation(floor: self.me.leased ?? 0)
+    ///
+    /// - Parameter published: the highest number that the disk's earlier incarnations have published, if it is lower than
+    ///   the disk's number.
+    package mutating func withholdLease(published: UInt64? = nil) {
+        self.confirmation = DiskConfirmation(floor: published ?? self.me.leased ?? 0)
         self.me.note(leased: nil)
     }
 

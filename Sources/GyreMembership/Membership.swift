@@ -63,6 +63,9 @@ package struct Membership: Sendable {
     var healthEasesAt = Instant.start
     /// The highest lease number on the local disk. `me` contains the number that was last published.
     var leaseCeiling: UInt64 = 0
+    /// The numbers between the disk's last published one and the first that this incarnation published after it. A member
+    /// that remembers one of them has seen a later state of the disk.
+    var skippedLeases: Range<UInt64>?
     /// The startup check that the disk was not restored from a copy, or nil if the check is not running.
     package internal(set) var confirmation: DiskConfirmation?
     /// Whether any peer has sent its full state (all its member records) since this node started.

@@ -41,6 +41,7 @@ extension Membership {
     mutating func tellLease(into effects: inout [MembershipEffect]) {
         guard self.hasMet, self.confirmation == nil, self.leaseCeiling > self.me.leased ?? 0, self.me.state != .removed
         else { return }
+        if self.skippedLeases == nil { self.skippedLeases = (self.me.leased ?? 0) + 1..<self.leaseCeiling }
         self.me.note(leased: self.leaseCeiling)
         if self.isStopped { self.sayFarewell(into: &effects) } else { self.myNewsLeft = self.newsTransmissions }
     }
@@ -51,10 +52,13 @@ extension Membership {
             confirmation.note(remembered: record.leased, by: teller)
             self.confirmation = confirmation
         }
+        guard let leased = record.leased, record.address == self.me.address else { return }
+        self.compareLease(remembered: leased, into: &effects)
+    }
+
+    /// Reports a rollback if a member remembers a lease number that this disk cannot have published.
+    package func compareLease(remembered number: UInt64, into effects: inout [MembershipEffect]) {
         let known = self.confirmation?.floor ?? self.me.leased ?? 0
-        guard let leased = record.leased, leased > known, record.address == self.me.address else {
-            return
-        }
-        effects.append(.diskIsBehind)
+        if number > known || self.skippedLeases?.contains(number) ?? false { effects.append(.diskIsBehind) }
     }
 }

@@ -98,6 +98,8 @@ package struct ExchangeMachine: Sendable {
     private let copyLeavesMax: Int?
     private var phase = Phase.idle
     private var summary = ExchangeSummary()
+    /// The leaves to compare, unless all are compared.
+    private var onlyLeaves: LeafSet?
     /// The leaves that differ, ascending.
     private var leaves: [Int] = []
     /// For each leaf, whether it is empty on both sides. A run may span such leaves, because listing them is free.
@@ -145,6 +147,15 @@ package struct ExchangeMachine: Sendable {
         return .askRoot(root)
     }
 
+    /// Starts an exchange that compares only these leaves, of which there must be at least one.
+    package mutating func start(leaves: LeafSet) -> Step {
+        guard case .idle = self.phase else { return self.refuse(.outOfPlace) }
+        precondition(!leaves.isEmpty, "no leaves to compare")
+        self.onlyLeaves = leaves
+        self.phase = .leaves(mask: leaves.innerMask)
+        return .askLeaves(mask: leaves.innerMask)
+    }
+
     /// Handles the peer's response to `askRoot`. `own` is the current local tree.
     package mutating func onRoot(_ answer: RootAnswer, own local: MerkleTree) -> Step {
         guard case .root = self.phase else { return self.refuse(.outOfPlace) }
@@ -184,7 +195,7 @@ package struct ExchangeMachine: Sendable {
             }
             for (index, pair) in zip(local.leaves(under: inner), group.leaves).enumerated() {
                 let leaf = inner * MerkleShape.fanOut + index
-                if pair.0 != pair.1 { self.leaves.append(leaf) }
+                if pair.0 != pair.1, self.onlyLeaves?.contains(leaf) ?? true { self.leaves.append(leaf) }
                 self.leavesEmpty[leaf] = pair.0 == 0 && pair.1 == 0
             }
         }

@@ -50,6 +50,17 @@ package struct MerkleShape: Hashable, Sendable {
         Int(truncatingIfNeeded: (token.rawValue << UInt64(self.partitionBits)) >> UInt64(64 - Self.leafBits))
     }
 
+    /// The leaves that contain `tokens`, for each partition in ascending order.
+    package func leaves(covering tokens: ClosedRange<Token>) -> [(partition: Int, leaves: Range<Int>)] {
+        let first = self.partition(of: tokens.lowerBound)
+        let last = self.partition(of: tokens.upperBound)
+        return (first...last).map { partition in
+            let start = partition == first ? self.leaf(of: tokens.lowerBound) : 0
+            let end = partition == last ? self.leaf(of: tokens.upperBound) + 1 : Self.leavesPerPartition
+            return (partition, start..<end)
+        }
+    }
+
     /// The closed range of tokens that `leaves` of `partition` cover. `leaves` must not be empty.
     package func tokens(
         of partition: Int, leaves: Range<Int> = 0..<MerkleShape.leavesPerPartition

@@ -95,6 +95,17 @@ package struct StatusReport: Hashable, Sendable {
     package static let figuresMissing = "disk_figures_missing"
     /// The counter that is 1 if the node has found a damaged file in its store.
     package static let storeDamaged = "store_damaged"
+    /// The counter of Merkle leaves from which the node's store may have lost records. This and the next four counters
+    /// are omitted if they are 0.
+    package static let gapLeaves = "gap_leaves"
+    /// The counter of keys whose records are corrupt and have not been healed.
+    package static let corruptKeys = "corrupt_keys"
+    /// The counter that is 1 while the node searches its store for the records of a lost file.
+    package static let storeVerifying = "store_verifying"
+    /// The counter that is 1 if an attempt to recover lost records from the other owners has failed.
+    package static let healingBlocked = "healing_blocked"
+    /// The counter that is 1 if the node has kept a store that is an outdated copy.
+    package static let storeOutdated = "store_outdated"
     /// The counter that is 1 while the node is degraded and directs its clients to other nodes.
     package static let shedsClients = "sheds_clients"
     /// The counter that holds the number of nodes that the default read and write quorums require.

@@ -159,6 +159,17 @@ package enum RepairMessage: Hashable, Sendable {
     /// Reports that `owner` has missed a write that no hint covers, in a partition that the sender does not own. The
     /// receiver must compare the partition with `owner`. Not answered. Since `FormatVersion.safeguards`.
     case missed(owner: NodeID, partition: UInt32)
+    /// Asks which leaves of one partition the receiver cannot vouch for, once its operations on these tokens have
+    /// ended. The message is a marker: it arrives after everything that the sender has sent before. This and the
+    /// following messages exist since `FormatVersion.gaps`.
+    case askGaps(tag: UInt64, first: Token, last: Token)
+    /// The answer to `askGaps`, with one bit for each leaf. It has no words if the operations did not end in time.
+    case gaps(tag: UInt64, words: [UInt64])
+    /// The receiver's lease number, as the sender has stored it. Not answered.
+    case storedLease(UInt64)
+
+    /// The number of words in `gaps`, unless it has none.
+    package static let gapWords = 16
 }
 
 /// What one node knows about one object, for `gyre explain`.

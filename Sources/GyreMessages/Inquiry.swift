@@ -61,6 +61,11 @@ package struct Inquiry: Hashable, Sendable {
         /// Two nodes merge their records of backups.
         package static let backupExchange = Self(rawValue: 30)
 
+        /// The keys and ranges that a node has lost.
+        package static let damage = Self(rawValue: 31)
+        /// Continue with the copies that remain.
+        package static let acceptLoss = Self(rawValue: 32)
+
         /// The permission that this topic requires. Keys, clients and settings of all buckets are visible only to
         /// administrators.
         package var accessNeed: AccessNeed {
@@ -86,7 +91,8 @@ package struct Inquiry: Hashable, Sendable {
             case .settings: "settings"
             case .changeSettings: "settings set"
             case .report: "report"
-            case .links, .founding, .regions, .backups: "status"
+            case .links, .founding, .regions, .backups, .damage: "status"
+            case .acceptLoss: "repair --accept-loss"
             case .changeRegions: "region change"
             case .regionBarrier: "region wait"
             case .changes: "watch"

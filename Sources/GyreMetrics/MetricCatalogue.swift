@@ -300,6 +300,13 @@ package enum MetricCatalogue {
         gauge("memory_resident_bytes", "bytes", "Resident memory of the process."),
         gauge(
             "disk_free_bytes", "bytes", "Free space available to the node on the disk that holds its data directory."),
+        gauge(
+            "store_damaged", "nodes",
+            "1 while the node's store is damaged or lacks records that it has yet to fetch from other replicas, otherwise 0."
+        ),
+        gauge(
+            "damaged_directories", "directories",
+            "Directories named damaged-N in the data directory, which keep what automatic repairs have replaced."),
         gauge("disk_size_bytes", "bytes", "Total size of the disk that holds the data directory."),
         gauge("start_time_seconds", "seconds", "Start time of the process, as a Unix timestamp."),
         counter("spans_written", "spans", "Tracing spans written to the trace file."),

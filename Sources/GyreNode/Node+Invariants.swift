@@ -16,6 +16,7 @@ extension Node {
             try self.handoff.checkInvariants()
             try self.repairs.checkInvariants()
             try self.trees.checkInvariants()
+            try self.gaps.checkInvariants()
             try self.tombstones.checkInvariants()
             return nil
         } catch {

@@ -74,6 +74,8 @@ package struct Node: ~Copyable {
     var notices = ExpiryNotices()
     let handoff: HintedHandoff<Node>
     let trees: MerkleTrees<Node>
+    let checkpoints = Checkpoints<Node>()
+    let gaps = Gaps<Node>()
     var usage: UsageState
     let exchanges: Exchanges<Node>
     let repairs: Repairs<Node>
@@ -282,7 +284,10 @@ package struct Node: ~Copyable {
         case .reportStored(let isOn): self.reportStored(isOn)
         case .tune(let tuning): self.tune(tuning)
         case .rest:
-            self.checkpointTrees()
+            self.storeMemberLeases(isLast: true)
+            self.checkpoints.finish(&self)
+        case .lostValues(let tokens): self.verify(tokens)
+        case .acceptLoss: self.gaps.acceptLoss(at: self.now.instant)
         case .drain:
             guard !self.draining else { return }
             self.draining = true
@@ -318,77 +323,11 @@ package struct Node: ~Copyable {
         self.event(.drained)
     }
 
-    private mutating func onPeer(_ node: NodeID, _ message: PeerMessage, random: inout SeededRandom) {
-        if !self.peers.unheard.isEmpty { self.noteHeard(node) }
-        self.peers.quiet.forget(node)
-        self.watch(message, from: node)
-        if self.ringChange.isBanned(node) {
-            // A removed node may not know of its removal yet. Gossip informs it, and its other messages are dropped.
-            guard case .membership = message else { return }
-        }
-        switch message {
-        case .replicate(let tag, let name, let record, let need, let role):
-            self.onReplicate(from: node, tag, name, record, need: need, role: role)
-        case .replicated(let tag, let outcome):
-            self.onReplicated(from: node, tag, outcome)
-        case .fetch(let tag, let name, let whole):
-            self.onFetch(from: node, tag, name, whole ? .record : .digest)
-        case .fetchTail(let tag, let name, let mark):
-            self.onFetch(from: node, tag, name, mark == .head ? .headDigest : .tail(after: mark))
-        case .behind(let tag, let mark): self.onBehind(node, tag, mark)
-        case .fetched(let tag, let outcome, let promised):
-            self.notePromise(promised, forRead: tag)
-            if case .record(let record) = outcome { self.observe(record) }
-            self.onFetched(from: node, tag, outcome)
-        case .forward(let tag, let timeoutMilliseconds, let request):
-            self.receive(request, .peer(node, tag: tag), timeout: .milliseconds(Int64(timeoutMilliseconds)))
-        case .forwarded(let tag, let response):
-            self.onForwarded(from: node, tag, response)
-        case .hint(let tag, let target, let name, let record):
-            self.onHint(from: node, tag, for: target, name, record)
-        case .fetchHint(let tag, let target, let name, let whole):
-            self.onFetchHint(from: node, tag, for: target, name, whole: whole)
-        case .exchange(let tag, let step, let partition, let question):
-            self.exchanges.onQuestion(from: node, tag, step, Int(partition), question, &self)
-        case .exchanged(let tag, let step, let answer):
-            self.exchanges.onAnswer(from: node, tag, step, answer, &self)
-        case .repair(let message): self.repairs.onMessage(from: node, message, &self)
-        case .inspect(let tag, let name): self.inspect(name, for: node, tag)
-        case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
-        case .lock(let message): self.onLockMessage(from: node, message)
-        case .transaction(let id, let message): self.onTransaction(from: node, id, message)
-        case .cut(let attempt, let message): self.cuts.onMessage(from: node, attempt, message, &self)
-        case .clocks(let wall, let hybrid, let others):
-            self.onClocks(of: node, wall: wall, hybrid: hybrid, others: others)
-        case .clockProbe(let tag, let probe): self.onClockProbe(from: node, tag, probe)
-        case .tombstones(let message): self.tombstones.onMessage(from: node, message, &self)
-        case .membership(let message):
-            if self.isBanned { self.noteWitness(node, message) }
-            self.withMembership { membership, now, out in
-                membership.onMessage(message, from: node, at: now, random: &random, into: &out)
-            }
-            self.continueAuthor()
-        case .buckets(let message): self.onBuckets(from: node, message)
-        case .strictness(let message): self.onStrictness(from: node, message)
-        case .access(let message): self.onAccess(from: node, message)
-        // The shell manages subscribers, so it handles this message itself.
-        case .published: break
-        case .region(let message): self.onRegion(from: node, message)
-        case .ring(let message): self.onRing(from: node, message)
-        case .list(let tag, let question): self.list(question, for: node, tag)
-        case .listed(let tag, let answer): self.onListed(from: node, tag, answer)
-        case .traced(let trace, let question):
-            self.traces.incoming = trace
-            self.onPeer(node, question, random: &random)
-            self.traces.incoming = nil
-        }
-    }
-
     mutating func onStorage(_ reply: StorageReply) {
         let tag = reply.tag.rawValue
         if reply.outcome.hasWritten {
             self.monitor.diskMovedAt = self.now.instant
-            if tag != self.regions.keeping { self.dots.hasWritten = true }
+            if tag != self.regions.keeping, tag != self.authors.leases.tag { self.dots.hasWritten = true }
         }
         if reply.outcome.hasStoredObject { self.identity.hasStoredObjects = true }
         if !self.ballots.pendingWrites.isEmpty, let write = self.ballots.pendingWrites.remove(tag) {
@@ -420,7 +359,10 @@ package struct Node: ~Copyable {
         self.clocks.watch.look(at: self.now)
         self.tellClocks()
         self.reportTimeDispute()
+        self.storeMemberLeases()
         self.trees.onTick(&self)
+        self.checkpoints.onTick(&self)
+        self.gaps.onTick(&self)
         self.repairs.onTick(random: &random, &self)
         self.handoff.compareMissedWrites(&self)
         self.gossipBuckets(random: &random)

@@ -63,6 +63,10 @@ package enum NodeInput: Sendable {
     indirect case tune(Tuning)
     /// The process is about to exit and will send no more requests. The node saves state that is costly to rebuild.
     case rest
+    /// A value file that contained records with these tokens is missing.
+    case lostValues([Token])
+    /// An operator has accepted the loss of the records that the node cannot recover.
+    case acceptLoss
     /// Begins a graceful shutdown. The node refuses new requests and finishes those in flight.
     case drain
 }
@@ -118,6 +122,8 @@ package enum NodeEvent: Hashable, Sendable {
     case healed(Token)
     /// The rebuild of a lost disk is complete: every partition was compared with all its other owners.
     case refilled
+    /// The node has recovered or given up everything that its store had lost, and has recorded this.
+    case gapsClosed
     /// Two different values have the same dot. This must never happen.
     case dotClash(Token)
     /// Another process uses this node's identity.

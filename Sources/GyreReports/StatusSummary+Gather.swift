@@ -18,11 +18,13 @@ extension StatusSummary {
             to: FoundingQuestion(), of: status.members(with: FoundingQuestion.counter), timeout: timeout)
         async let backups = client.answers(
             to: BackupsQuestion(), of: status.members(with: BackupsQuestion.counter), timeout: timeout)
+        let damaged = Set(DamageQuestion.counters.flatMap(status.members(with:)))
+        async let damage = client.answers(to: DamageQuestion(), of: Array(damaged), timeout: timeout)
         async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging || status.hasAbsentMembers ? try? await client.ringReport() : nil
         return StatusSummary(
             status, change, links: await links, foundingWaits: await waits, regions: await regions,
-            backups: BackupSummary(Array(await backups.values)))
+            backups: BackupSummary(Array(await backups.values)), damage: await damage)
     }
 }
 

@@ -96,7 +96,7 @@ package struct StatusSummary: Sendable {
     package init(
         _ status: ClusterStatus, _ change: RingReport? = nil, links: [NodeID: [LinkFault]] = [:],
         foundingWaits: [NodeID: FoundingQuestion.Answer] = [:], regions: RegionSummary = RegionSummary(),
-        backups: BackupSummary = BackupSummary()
+        backups: BackupSummary = BackupSummary(), damage: [NodeID: DamageReport] = [:]
     ) {
         self.backups = backups
         self.regions = regions
@@ -127,7 +127,7 @@ package struct StatusSummary: Sendable {
         self.deletion = DeletionSummary(self.rows, isRingChanging: status.isRingChanging, regions: regions)
         self.rebuild = RebuildSummary(status, change)
         self.clusterProblems =
-            Self.problems(self.rows, status) + self.rebuild.problems + Self.blocked(self.rows, status, change)
+            Self.problems(self.rows, status, damage) + self.rebuild.problems + Self.blocked(self.rows, status, change)
             + regions.problems + self.strictness.problems
     }
 
@@ -159,7 +159,7 @@ package struct StatusSummary: Sendable {
         return late.isEmpty ? ["the ring is changing"] : late.map { "the ring cannot change until \($0)" }
     }
 
-    private static func problems(_ rows: [Row], _ status: ClusterStatus) -> [String] {
+    private static func problems(_ rows: [Row], _ status: ClusterStatus, _ damage: [NodeID: DamageReport]) -> [String] {
         var problems = Self.degradedNodes(rows) + Self.foundingWaits(rows) + LinkProblems(rows).texts
         problems += MemberProblems(rows, replicas: status.reports.first.map { Int($0.replicas) } ?? 0).texts
         problems += Self.missingQuorums(rows) + Self.longContexts(rows)
@@ -184,7 +184,7 @@ package struct StatusSummary: Sendable {
         problems += Self.openTransactions(rows)
         problems += Self.wrongClocks(rows)
         problems += Self.disputedClocks(rows)
-        problems += Self.damagedStores(rows)
+        problems += Self.damagedStores(rows, damage)
         problems += Self.scantDisks(rows)
         problems += Self.largeCollections(rows)
         problems += Self.readOnlyCollections(status.reports)

@@ -33,6 +33,7 @@ package final class GyreServer: Sendable {
     private let listeners: Listeners
     private let ended: EventLoopFuture<Void>
     private let stopping = Atomic<Bool>(false)
+    private let restarts = Atomic<Bool>(false)
     private let levels = LevelGauges()
     /// Records the spans of traced requests. Nil if tracing is off on this node.
     package let tracer: FileTracer?
@@ -121,6 +122,9 @@ package final class GyreServer: Sendable {
             ended.succeed()
             throw error
         }
+        // The store may raise an alarm before there is a shell to handle it.
+        let started = loop.makePromise(of: Void.self)
+        defer { started.succeed() }
         do {
             // The disk is faster than clients, so limit the bytes that the store has read and the loop has not handled
             // yet. Small batches are not counted.
@@ -136,6 +140,7 @@ package final class GyreServer: Sendable {
                     return unseen.left > 0
                 },
                 onStaged: { replies in inbox.submit { for reply in replies { shell.value?.deliver(.staged(reply)) } } },
+                onAlarm: { alarm in started.futureResult.whenSuccess { shell.value?.onAlarm(alarm) } },
                 onReplies: { replies in inbox.submit { shell.value?.onStorage(replies) } },
                 onFailure: { failure in inbox.submit { shell.value?.onStorageFailure(failure) } })
             self.disk = Mutex(Disk(directory: directory, storage: storage))
@@ -225,6 +230,9 @@ package final class GyreServer: Sendable {
 
     // MARK: - Stop
 
+    /// Whether the node has stopped in order to repair its store, which requires a new process. Valid after `close`.
+    package var wantsRestart: Bool { self.restarts.load(ordering: .relaxed) }
+
     /// Begins a graceful stop and returns at once. The node refuses new connections and requests, and finishes the
     /// requests in flight within `ShellLimits.drainTimeout`.
     package func beginStop() {
@@ -241,6 +249,9 @@ package final class GyreServer: Sendable {
     package func close() async {
         let shell = self.shell
         try? await self.loop.submit { shell.value?.backupNote?.finish() }.get()
+        let restarts = try? await self.loop.submit { shell.value?.repair.isRestarting ?? false }.get()
+        self.restarts.store(restarts ?? false, ordering: .relaxed)
+        await MembersNote.finishWriting()
         let disk = self.disk.withLock { disk in
             defer { disk = nil }
             return disk
@@ -258,179 +269,5 @@ package final class GyreServer: Sendable {
         self.beginStop()
         try await self.waitUntilStopped()
         await self.close()
-    }
-}
-
-// MARK: - Startup
-
-extension GyreServer {
-    /// Opens and locks the data directory, and logs a warning if the node has received a new identity.
-    private static func openDirectory(
-        _ options: ServerOptions, tablesOpenMax: Int, _ log: Logger
-    ) throws(ServerError) -> DataDirectory {
-        var settings = LevelDBOptions()
-        settings.tableDescriptorsMax = tablesOpenMax
-        settings.durability =
-            switch options.durability {
-            case .always: .always
-            case .interval: .interval
-            case .none: .none
-            }
-        settings.sendsEarly = options.sendsEarly
-        settings.share(cacheBytes: options.cacheBytes)
-        settings.hintBytesMax = options.hintBytesMax
-        let directory: DataDirectory
-        do throws(DataDirectoryError) {
-            directory = try DataDirectory(
-                path: options.dataDirectory, cluster: options.cluster, name: options.name, options: settings,
-                newest: options.format)
-        } catch { throw .storage("\(error)") }
-        switch directory.origin {
-        case .kept, .created: break
-        case .storeWasLost(let previous):
-            let what = directory.storeSetAside == nil ? "store is missing" : "store was restored from an older copy"
-            var metadata: Logger.Metadata = ["previous": "\(previous)"]
-            if let place = directory.storeSetAside { metadata["kept"] = "\(place)" }
-            log.warning("\(what); the node starts with a new identity", metadata: metadata)
-            if directory.identity.numbers?.replicas ?? UInt64(options.replicas) == 1 {
-                log.error("cannot rebuild the keys of the previous store: the cluster keeps only 1 replica")
-            }
-        case .identityWasLost:
-            log.warning("identity.json is missing; the node keeps its data and starts with a new identity")
-        }
-        let cut = directory.engine.bytesCutOff
-        if cut > 0 {
-            log.notice("discarded an incomplete write at the end of the write-ahead log", metadata: ["bytes": "\(cut)"])
-        }
-        return directory
-    }
-
-    /// Opens the data directory and checks its identity with other nodes. A store that was restored from a copy is
-    /// moved aside and treated as lost.
-    private static func openAsked(
-        _ options: inout ServerOptions, tablesOpenMax: Int, _ tls: ServerTLS?, _ loop: any EventLoop, _ log: Logger
-    ) async throws(ServerError) -> (DataDirectory, PresenceState) {
-        while true {
-            let directory = try Self.openDirectory(options, tablesOpenMax: tablesOpenMax, log)
-            if (directory.ring?.version ?? 0) == 0 { options.resolveSeeds(log) }
-            await RingNumbers.adopt(into: &options, directory, tls, on: loop)
-            try RingNumbers.check(options, against: directory)
-            if let presence = try await Self.checkIdentity(options, directory, tls, loop, log) {
-                try Self.note(RingNumbers(options, directory), in: directory)
-                return (directory, presence)
-            }
-            do throws(DataDirectoryError) { try directory.noteStoreWasPutBack() } catch { throw .storage("\(error)") }
-        }
-    }
-
-    /// Records N and Q before the node uses them to place a key.
-    private static func note(_ numbers: RingNumbers, in directory: DataDirectory) throws(ServerError) {
-        guard directory.identity.numbers != numbers else { return }
-        do throws(DataDirectoryError) { try directory.note { $0.numbers = numbers } } catch {
-            throw .storage("\(error)")
-        }
-    }
-
-    /// Asks the known nodes whether this node may rejoin under its identity. A new identity needs no check. Returns nil
-    /// if the disk was restored from a copy.
-    private static func checkIdentity(
-        _ options: ServerOptions, _ directory: DataDirectory, _ tls: ServerTLS?, _ loop: any EventLoop, _ log: Logger
-    ) async throws(ServerError) -> PresenceState? {
-        let recovered = directory.engine.recovered
-        let check = IdentityCheck(
-            node: directory.identity.node, name: options.name, cluster: options.cluster,
-            clusterID: directory.identity.clusterID,
-            address: options.advertise ?? options.listen, leased: recovered.counterFloor,
-            directory: options.dataDirectory, presence: recovered.presence.flatMap(Presence.init(document:)),
-            awayMax: options.awayMax, tls: tls,
-            firstNumbers: directory.hasPlacement && directory.identity.numbers == nil
-                ? RingNumbers(options, directory) : nil)
-        let now = ShellClock().now.wall
-        switch directory.origin {
-        case .created, .storeWasLost: return PresenceState(check, isConfirmed: true)
-        case .kept, .identityWasLost: break
-        }
-        let known = recovered.members.flatMap(MembersDocument.decoded) ?? []
-        let others = known.filter { $0.node != directory.identity.node && $0.state != .removed }.map(\.address)
-        let seeds = Array(Set(options.allSeeds)).sorted()
-        // Seeds come first, because they are likely to be up. The other nodes are shuffled, because only the first ones
-        // are asked.
-        let asked = seeds + Set(others).subtracting(seeds).sorted().shuffled()
-        do throws(ServerError) {
-            switch try await check.run(asking: asked, at: now, on: loop) {
-            case .diskIsBehind: return nil
-            case .isKnown: return PresenceState(check, isConfirmed: true)
-            case .none: return PresenceState(check, isConfirmed: !check.isInDoubt(at: now))
-            }
-        } catch {
-            log.critical("node cannot start", metadata: ["reason": "\(error)"])
-            throw error
-        }
-    }
-
-    private static func makeShell(
-        _ options: ServerOptions, _ limits: ShellLimits, _ memory: MemoryBudget, _ directory: DataDirectory,
-        _ presence: PresenceState, listen: PeerAddress,
-        _ storage: StorageThreads, _ loop: any EventLoop, _ ended: EventLoopPromise<Void>,
-        _ tracer: FileTracer?, _ security: ShellSecurity, _ log: Logger
-    ) throws -> NodeShell {
-        var me = try MemberRecord(
-            node: directory.identity.node, name: options.name, address: options.advertise ?? listen, zone: options.zone,
-            weight: options.weight, softwareVersion: gyreVersion,
-            labels: Self.labels(of: directory, options)
-        ).validated()
-        me.note(format: options.format, disk: directory.identity.format)
-        let recovered = directory.engine.recovered
-        let known = recovered.members.flatMap(MembersDocument.decoded)
-        if recovered.members != nil, known == nil {
-            log.warning("cannot read the stored member list; fetching it from the seeds")
-        }
-        let clock = ShellClock()
-        let node = try Node(
-            options: options.makeNodeOptions(), me: me, seeds: options.allSeeds, known: known ?? [],
-            recovered: recovered,
-            clusterID: directory.identity.clusterID, authorSeed: UInt64.random(in: .min ... .max), now: clock.now)
-        let identity = ShellIdentity(
-            node: directory.identity.node, address: me.address, cluster: options.cluster,
-            partitionCount: UInt32(options.partitionCount), format: options.format)
-        let engine = directory.engine
-        let shell = NodeShell(
-            node: node, identity: identity, limits: limits, clock: clock,
-            random: SeededRandom(seed: UInt64.random(in: .min ... .max)), loop: loop, presence: presence, ended: ended,
-            log: log, tracer: tracer, security: security, memory: memory,
-            submit: { storage.submit($0).taken(of: $0.count) },
-            lookUp: engine.cachedOutcome)
-        shell.seedNames = SeedNames(options)
-        shell.copyCached = { engine.copyCached($0, into: &$1) }
-        // A script that is still running must not keep the store of a stopped server open.
-        shell.lacksRecord = { [weak engine] in engine?.lacksRecord(of: $0) ?? false }
-        shell.storageFigures = { EngineSample(engine) }
-        shell.usage.sizes = engine.collectionSizes
-        shell.diskRoom = { engine.room }
-        shell.backupNote = BackupNote(in: directory, log)
-        shell.notes = DirectoryNotes(
-            storeWasPutBack: { try directory.noteStoreWasPutBack() },
-            place: { old in try directory.note { $0.replaces = old } },
-            format: { format in
-                try directory.note { $0.format = format }
-                if format >= .valueFiles { engine.keepValueFiles() }
-            }, clusterID: { id in try directory.note { $0.clusterID = id } },
-            numbers: { numbers in try directory.note { $0.numbers = numbers } },
-            replicas: Int(RingNumbers(options, directory).replicas),
-            upgrades: FormatUpgrades(isNewDirectory: directory.origin != .kept || !directory.hasPlacement))
-        return shell
-    }
-
-    private static func labels(of directory: DataDirectory, _ options: ServerOptions) -> [MemberLabel] {
-        var labels: [MemberLabel] = []
-        if let old = directory.identity.replaces {
-            labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: old.description))
-        }
-        if options.isHeld { labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes")) }
-        if !options.hasRegionLinks { labels.append(MemberLabel(name: MemberRecord.linksOffLabel, value: "yes")) }
-        if let address = options.regionAdvertise {
-            labels.append(MemberLabel(name: MemberRecord.regionAddressLabel, value: address.description))
-        }
-        return labels
     }
 }

@@ -103,6 +103,19 @@ struct Listeners: Sendable {
     private mutating func openSocket(
         in directory: String, _ loop: any EventLoop, _ shell: GyreServer.ShellBox, _ limits: ShellLimits, _ log: Logger
     ) async {
+        let bootstrap = ServerBootstrap(group: loop)
+            .serverChannelOption(.autoRead, value: false)
+            .childChannelOption(.writeBufferWaterMark, value: Self.waterMark(limits))
+            .childChannelInitializer(Self.initializer(shell, nil) { $0.makeConnection(.owner) })
+        guard let (listener, path) = await Self.bindAdminSocket(bootstrap, in: directory, log) else { return }
+        self.all.append(listener)
+        self.socket = path
+    }
+
+    /// Returns the listener, and its path unless that is too long for clients. Logs a failure and returns nil.
+    static func bindAdminSocket(_ bootstrap: ServerBootstrap, in directory: String, _ log: Logger) async
+        -> (listener: any Channel, path: String?)?
+    {
         var path = "\(directory)/\(Self.socketName)"
         let descriptor =
             path.utf8.count > Self.socketPathBytesMax ? open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1
@@ -114,17 +127,13 @@ struct Listeners: Sendable {
         let mask = umask(0o177)
         defer { umask(mask) }
         do {
-            self.all.append(
-                try await ServerBootstrap(group: loop)
-                    .serverChannelOption(.autoRead, value: false)
-                    .childChannelOption(.writeBufferWaterMark, value: Self.waterMark(limits))
-                    .childChannelInitializer(Self.initializer(shell, nil) { $0.makeConnection(.owner) })
-                    .bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get())
-            if descriptor < 0 { self.socket = path }
+            let listener = try await bootstrap.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
+            return (listener, descriptor < 0 ? path : nil)
         } catch {
             log.warning(
                 "cannot open the admin socket; local administration without credentials is unavailable",
                 metadata: ["path": "\(path)", "error": "\(plainText(of: error))"])
+            return nil
         }
     }
 
@@ -194,7 +203,7 @@ struct Listeners: Sendable {
             .childChannelOption(.writeBufferWaterMark, value: Self.waterMark(limits))
     }
 
-    private static func explanation(_ error: any Error, _ address: PeerAddress, _ flag: String) -> String {
+    static func explanation(_ error: any Error, _ address: PeerAddress, _ flag: String) -> String {
         if error is SocketAddressError {
             return "cannot listen on \(address): the host name cannot be resolved; check \(flag)"
         }

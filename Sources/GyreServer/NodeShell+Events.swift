@@ -24,6 +24,7 @@ extension NodeShell {
         case .ring(let hash, let members):
             self.log.info("ring changed", metadata: ["hash": "\(hexadecimal(hash))", "members": "\(members)"])
             self.noteReplicas()
+            self.noteMembers()
             self.logStrictnessAfterJoin()
         case .corruptRecord(let token):
             self.log.warning("found a corrupt record; fetching it from other replicas", metadata: ["token": "\(token)"])
@@ -39,6 +40,7 @@ extension NodeShell {
             self.log.notice("repaired a corrupt record", metadata: ["token": "\(token)"])
         case .refilled:
             self.log.notice("finished rebuilding the data from the other nodes")
+        case .gapsClosed: self.onGapsClosed()
         case .dotClash(let token):
             self.log.error(
                 "two different values of a key have the same write ID (dot)", metadata: ["token": "\(token)"])
@@ -58,6 +60,7 @@ extension NodeShell {
         case .accessMode(let mode):
             self.log.notice("authentication mode changed", metadata: ["mode": "\(mode.text)"])
             self.refreshAccess()
+            self.noteMembers()
             self.redis.onRightsChange()
         case .user(let name, let isEnabled):
             self.log.notice("user changed", metadata: ["user": "\(name)", "enabled": "\(isEnabled)"])

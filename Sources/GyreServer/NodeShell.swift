@@ -117,6 +117,7 @@ final class NodeShell {
     let board = StatsSnapshot()
     /// Returns the store's statistics. Called once a second.
     var storageFigures: (() -> EngineSample)?
+    var repair = RepairState()
     /// Returns the free disk space. Called at every tick.
     var diskRoom: (() -> DiskRoom?)?
     /// The current certificate, or nil if TLS is off.
@@ -355,6 +356,8 @@ final class NodeShell {
         var sample = ServerSample(
             node: self.node.counters, connections: self.connections.count, requestBytes: self.requests.bytes,
             loopDelay: self.longestDelay)
+        self.noteMembers()
+        sample.isIncomplete = self.node.isIncomplete
         sample.health = self.node.health
         sample.slowPeers = self.node.slowPeers.count
         sample.keptBytes = self.memory.used

@@ -8,7 +8,7 @@ import GyreTLS
 import NIOCore
 
 /// The version of Gyre that this process runs; peers see it in its member record.
-package let gyreVersion = "0.23.1"
+package let gyreVersion = "0.24.0"
 
 /// When a write counts as durable on this node.
 package enum DurabilityOption: String, Sendable, CaseIterable {
@@ -55,6 +55,11 @@ package struct ServerOptions: Sendable {
     package static let socketThreadsMax = 32
     /// Whether a write is sent to the other owners while the local fsync is still in progress.
     package var sendsEarly = false
+    /// Whether the node salvages or rebuilds a damaged store by itself.
+    package var repairsItself = true
+    /// Whether the server has its process to itself. It then waits if its store is unusable instead of failing, and may
+    /// ask to be restarted (`GyreServer.wantsRestart`).
+    package var isOwnProcess = false
     /// Whether Redis clients may run scripts.
     package var runsScripts = true
     /// The addresses of the process's other client listeners.

@@ -102,6 +102,7 @@ extension SimWorld {
     func converge() throws(Violation) {
         try self.heal()
         try self.run(until: self.queue.now.advanced(by: .seconds(8)))
+        try self.awaitRecovery()
         try self.awaitAgreement("after the faults ended")
         try self.awaitClusterID()
         if self.plan.setsBuckets { try self.convergeBuckets() }

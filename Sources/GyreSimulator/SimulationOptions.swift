@@ -214,6 +214,12 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case diskLost
     /// A node finished refilling a lost disk.
     case diskRefilled
+    /// A node lost some records to a salvage.
+    case storeSalvaged
+    /// A node closed all its gaps.
+    case gapsClosed
+    /// An operator accepted a loss.
+    case lossAccepted
     /// A hint was made durable.
     case hintKept
     /// A hint was dropped after it had been delivered.

@@ -175,7 +175,7 @@ struct SimulationPlan: Sendable {
         self.isSloppy = random.chance(3, in: 4)
         if random.chance(1, in: 6) { self.hintBytesMax = 400 }
         self.exchangeInterval = .seconds([5, 15, 30][Int(random.below(3))])
-        self.collects = options.plantedBug?.isOfCollection ?? true
+        self.collects = options.plantedBug.map { $0.isOfCollection || $0 == .keepSuspects } ?? true
         self.deletion.restInterval = .seconds(1)
         self.deletion.retryInterval = .milliseconds(300)
         self.deletion.roundTimeout = .seconds(10)

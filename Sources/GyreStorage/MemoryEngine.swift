@@ -1,6 +1,6 @@
 package import GyreBase
 import GyreCausality
-import NIOCore
+package import NIOCore
 
 /// An in-memory store that models the durability of a disk, for the simulator and for tests against the LevelDB engine.
 ///
@@ -10,22 +10,12 @@ package struct MemoryEngine: Sendable {
     /// The records, encoded as they would be on disk.
     private var durable: [RecordPlace: ByteBuffer] = [:]
     private var ceiling: UInt64 = 1
-    private var members: ByteBuffer?
-    private var buckets: ByteBuffer?
-    private var trees: [ByteBuffer] = []
-    private var isRefilled = false
-    private var author: ByteBuffer?
-    private var ring: ByteBuffer?
-    private var presence: ByteBuffer?
-    private var bucketLeaves: ByteBuffer?
-    private var strictness: ByteBuffer?
-    private var access: ByteBuffer?
-    private var usage: ByteBuffer?
+    private var documents: [StorageRequest.Document: ByteBuffer] = [:]
+    private var treeLog = TreeLog(epoch: 1, isStoreEmpty: true)
+    /// The records that `treeLog` has written.
+    private var treeRecords: [ByteBuffer: ByteBuffer] = [:]
+    private var suspects: [SuspectRecord] = []
     private var transactions: [ByteBuffer: ByteBuffer] = [:]
-    private var regions: ByteBuffer?
-    private var missedWrites: ByteBuffer?
-    private var ballots: ByteBuffer?
-    private var logRuns: ByteBuffer?
     private var log = ChangeLog(LogExtent())
     private var logEntries: [UInt64: ByteBuffer] = [:]
     private var totals = StoreTotals()
@@ -45,23 +35,10 @@ package struct MemoryEngine: Sendable {
     private struct Batch: Sendable {
         var records: [(place: RecordPlace, value: ByteBuffer?)] = []
         var ceiling: UInt64?
-        var members: ByteBuffer?
-        var buckets: ByteBuffer?
         var totalsAfter = StoreTotals()
-        var trees: [ByteBuffer]?
-        var isRefilled = false
-        var author: ByteBuffer?
-        var ring: ByteBuffer?
-        var presence: ByteBuffer?
-        var bucketLeaves: ByteBuffer?
-        var strictness: ByteBuffer?
-        var access: ByteBuffer?
-        var usage: ByteBuffer?
+        var documents: [(document: StorageRequest.Document, body: ByteBuffer)] = []
+        var treeWrites: [TreeLog.Write] = []
         var transactions: [(key: ByteBuffer, value: ByteBuffer?)] = []
-        var regions: ByteBuffer?
-        var missedWrites: ByteBuffer?
-        var ballots: ByteBuffer?
-        var logRuns: ByteBuffer?
         var logEntries: [(position: UInt64, value: ByteBuffer?)] = []
         var writes: UInt64 = 0
     }
@@ -70,7 +47,7 @@ package struct MemoryEngine: Sendable {
     private struct Undo: Sendable {
         let records: [(place: RecordPlace, value: ByteBuffer?)]
         let totals: StoreTotals
-        let trees: [ByteBuffer]
+        let treeWrites: [TreeLog.Write]
     }
 
     /// The totals over all records.
@@ -81,7 +58,10 @@ package struct MemoryEngine: Sendable {
     }
 
     /// Creates an empty store that accepts up to `hintBytesMax` bytes of hints.
-    package init(hintBytesMax: UInt64 = 1 << 30) { self.hintBytesMax = hintBytesMax }
+    package init(hintBytesMax: UInt64 = 1 << 30) {
+        self.hintBytesMax = hintBytesMax
+        self.resumeTreeLog()
+    }
 
     // MARK: - Requests
 
@@ -94,9 +74,11 @@ package struct MemoryEngine: Sendable {
         for request in batch {
             let outcome = self.outcome(of: request, &changes)
             self.log.follow(request, outcome)
+            self.treeLog.follow(request, outcome)
             replies.append(StorageReply(tag: request.tag, outcome: outcome))
         }
         for (position, value) in self.log.takeEntries() { changes.logEntries.append((position, value)) }
+        self.treeLog.takeWrites { changes.treeWrites.append(($0, $1)) }
         if self.stagedTotals.log != self.log.extent { changes.writes += 1 }
         self.stagedTotals.log = self.log.extent
         guard changes.writes > 0 else { return }
@@ -132,7 +114,7 @@ package struct MemoryEngine: Sendable {
                 if place.target == nil { names.append(place.name) }
             }
             self.totals = undo.totals
-            self.trees = undo.trees
+            for (key, value) in undo.treeWrites { self.treeRecords[key] = value }
         }
         return names
     }
@@ -148,31 +130,74 @@ package struct MemoryEngine: Sendable {
         self.published.removeAll()
         self.figures = StorageFigures()
         self.views = [:]
+        self.resumeTreeLog()
     }
 
     /// The state that a node reads from this store at startup.
     package var recovered: RecoveredState {
-        var state = RecoveredState(
-            counterFloor: self.ceiling, members: self.members, hints: self.totals.hints.backlogs)
-        state.holdsObjects = self.totals.objects != ObjectCounts()
-        state.buckets = self.buckets
-        state.isRefilled = self.isRefilled
-        state.author = self.author.flatMap { RecoveredState.author(from: $0) }
-        state.trees = self.trees
-        state.ring = self.ring
-        state.presence = self.presence
-        state.bucketLeaves = self.bucketLeaves
-        state.strictness = self.strictness
-        state.access = self.access
-        state.usage = self.usage
-        state.missedWrites = self.missedWrites
-        state.ballots = self.ballots
-        state.logRuns = self.logRuns
-        (state.regions, state.changes) = (self.regions, self.totals.log)
+        var state = RecoveredState(documents: self.documents)
+        state.counterFloor = self.ceiling
+        state.hints = self.totals.hints.backlogs
+        state.holdsObjects = self.totals.objects != ObjectCounts() || !state.gaps.ranges.isEmpty
+        state.changes = self.totals.log
+        state.suspects = state.gaps.salvages.isEmpty ? [] : self.suspects
+        _ = TreeLog(recovering: &state.trees, from: self.treeRecords)
         state.transactions = self.transactions.sorted {
             $0.key.readableBytesView.lexicographicallyPrecedes($1.key.readableBytesView)
         }
         return state
+    }
+
+    /// Continues the stored tree log, or begins a new one if that is not valid.
+    private mutating func resumeTreeLog() {
+        var trees = RecoveredTrees()
+        if let stored = TreeLog(recovering: &trees, from: self.treeRecords) {
+            self.treeLog = stored
+            return
+        }
+        self.treeRecords = [:]
+        self.treeLog = TreeLog(epoch: 1, isStoreEmpty: self.durable.isEmpty && !self.recovered.gaps.hasGaps)
+        var records: [ByteBuffer: ByteBuffer] = [:]
+        self.treeLog.takeWrites { records[$0] = $1 }
+        self.treeRecords = records
+    }
+
+    /// Discards the stored Merkle trees, as damage to their records would. The engine must be idle.
+    package mutating func loseTrees() {
+        self.treeRecords = [:]
+        self.resumeTreeLog()
+    }
+
+    /// Replaces a document of an idle engine, as a salvage does.
+    package mutating func set(_ document: StorageRequest.Document, to body: ByteBuffer?) {
+        self.documents[document] = body
+    }
+
+    /// Replaces or removes a record of an idle engine without logging the change, as damage would.
+    package mutating func set(_ place: RecordPlace, to record: ByteBuffer?) {
+        let old = self.storedRecord(place)
+        var value: ByteBuffer?
+        if let record {
+            value = ByteBuffer(integer: RecordFormat.version)
+            value?.writeInteger(RecordDigest(of: record, name: place.name).rawValue)
+            value?.writeImmutableBuffer(record)
+        }
+        if let target = place.target {
+            let bytes = value.map { place.bytes + $0.readableBytes }
+            self.totals.hints.replace(target, old: self.bytes(of: place, old), new: bytes, at: .ended)
+        }
+        self.durable[place] = value
+        self.totals.objects = ObjectCounts()
+        for (_, stored) in self.records {
+            if case .present(let record) = stored { self.totals.objects.replace(.absent, with: record) }
+            if case .corrupt = stored { self.totals.objects.keys += 1 }
+        }
+        self.stagedTotals = self.totals
+    }
+
+    /// Adds to the records that salvages have removed.
+    package mutating func addSuspects(_ records: [SuspectRecord]) {
+        self.suspects = self.recovered.suspects + records
     }
 
     // MARK: - For checkers
@@ -252,10 +277,10 @@ package struct MemoryEngine: Sendable {
             changes.transactions += records
             changes.writes += UInt64(records.count)
             return .kept
-        case .checkpoint(_, let trees):
-            changes.trees = trees
+        case .checkpoint(_, let request):
+            if case .commit(let documents) = request { changes.documents += documents }
             changes.writes += 1
-            return .kept
+            return self.treeLog.perform(request)
         case .changes(_, let request): return .changes(self.outcome(of: request, &changes))
         case .hint(_, let hint): return self.outcome(of: hint, &changes)
         case .remove(_, let objects):
@@ -271,24 +296,7 @@ package struct MemoryEngine: Sendable {
             changes.writes += 1
             return .leased(ceiling: ceiling)
         case .keep(_, let document, let body):
-            switch document {
-            case .members: changes.members = body
-            case .buckets: changes.buckets = body
-            case .refilled: changes.isRefilled = true
-            case .author: changes.author = body
-            case .ring: changes.ring = body
-            case .presence: changes.presence = body
-            // This engine scans for tombstones and expired keys, so it has no index to build.
-            case .endings: break
-            case .bucketLeaves: changes.bucketLeaves = body
-            case .strictness: changes.strictness = body
-            case .access: changes.access = body
-            case .usage: changes.usage = body
-            case .regions: changes.regions = body
-            case .missedWrites: changes.missedWrites = body
-            case .ballots: changes.ballots = body
-            case .logRuns: changes.logRuns = body
-            }
+            changes.documents.append((document, body))
             changes.writes += 1
             return .kept
         case .figures:
@@ -349,7 +357,7 @@ package struct MemoryEngine: Sendable {
         let current = self.current(place)
         guard RecordRules.mayDrop(current, digest) else { return false }
         self.stagedTotals.objects.remove(current)
-        changes.trees = []
+        self.treeLog.noteRemoval(of: name, current)
         changes.records.append((place, nil))
         changes.writes += 1
         self.overlay[place] = .some(nil)
@@ -383,7 +391,9 @@ package struct MemoryEngine: Sendable {
             }
             return (place.name, record.map(StoredRecord.present) ?? .absent)
         }
-        return ObjectPage(stored, range.countMax, range.bytesMax, range.shape, overBefore: range.overBefore)
+        return ObjectPage(
+            stored, range.countMax, range.bytesMax, range.shape, overBefore: range.overBefore,
+            readBytesMax: range.readBytesMax)
     }
 
     /// Lists tombstones or expired objects by a full scan. It includes staged records, as the reply waits for the sync.
@@ -439,7 +449,6 @@ package struct MemoryEngine: Sendable {
             self.stagedTotals.hints.replace(target, old: old, new: new, at: wall)
         } else {
             self.stagedTotals.objects.replace(current, with: record)
-            changes.trees = []
         }
         changes.records.append((place, value))
         changes.writes += 1
@@ -460,26 +469,14 @@ package struct MemoryEngine: Sendable {
         for batch in self.staged[..<count] {
             if !isSynced {
                 let replaced = batch.records.map { (place: $0.place, value: self.durable[$0.place]) }
-                self.published.append(Undo(records: replaced, totals: self.totals, trees: self.trees))
+                let treeWrites = batch.treeWrites.map { (key: $0.key, value: self.treeRecords[$0.key]) }
+                self.published.append(Undo(records: replaced, totals: self.totals, treeWrites: treeWrites))
             }
             for (place, value) in batch.records { self.durable[place] = value }
             if let ceiling = batch.ceiling { self.ceiling = max(self.ceiling, ceiling) }
-            if let members = batch.members { self.members = members }
-            if let buckets = batch.buckets { self.buckets = buckets }
-            if let trees = batch.trees { self.trees = trees }
-            if batch.isRefilled { self.isRefilled = true }
-            if let author = batch.author { self.author = author }
-            if let ring = batch.ring { self.ring = ring }
-            if let presence = batch.presence { self.presence = presence }
-            if let leaves = batch.bucketLeaves { self.bucketLeaves = leaves }
-            if let strictness = batch.strictness { self.strictness = strictness }
-            if let access = batch.access { self.access = access }
-            if let usage = batch.usage { self.usage = usage }
+            for (document, body) in batch.documents { self.documents[document] = body }
+            for (key, value) in batch.treeWrites { self.treeRecords[key] = value }
             for (key, value) in batch.transactions { self.transactions[key] = value }
-            if let regions = batch.regions { self.regions = regions }
-            if let missedWrites = batch.missedWrites { self.missedWrites = missedWrites }
-            if let ballots = batch.ballots { self.ballots = ballots }
-            if let logRuns = batch.logRuns { self.logRuns = logRuns }
             for (position, value) in batch.logEntries { self.logEntries[position] = value }
             self.totals = batch.totalsAfter
             self.figures.committedWrites += batch.writes

@@ -12,6 +12,8 @@ package struct ObjectRange: Sendable {
     package var countMax = 256
     /// The page ends after this many bytes of names and records. The first entry always fits.
     package var bytesMax = 1 << 20
+    /// The page also ends once records of this total size were read, even if it does not contain them.
+    package var readBytesMax = Int.max
     /// Whether the listing is ordered with the writes. It then sees all earlier writes and no later ones.
     package var isOrdered = false
     /// How much of each record to return in addition to its digest.
@@ -34,10 +36,16 @@ package enum ListShape: Sendable {
     case digests
     /// The record without values and client metadata. This is enough to merge it and to see whether the object is live.
     case heads
+    /// Like `heads`, but the engine need not read a large value in order to verify the record's digest. Such a head must
+    /// never be stored or used as the context of a write.
+    case unverifiedHeads
     /// Like `heads`, but a short record is returned whole, which avoids decoding it.
     case brief
     /// The whole record.
     case records
+
+    /// Whether a listing of this shape is for a client, and needs no journal entries.
+    package var isOfHeads: Bool { self == .heads || self == .unverifiedHeads }
 }
 
 /// One object of a listing.
@@ -77,7 +85,7 @@ package struct ListedObject: Sendable {
             case .digests: break
             case .records: body = record.body
             case .brief where record.body.readableBytes <= 256: body = record.body
-            case .heads, .brief:
+            case .heads, .unverifiedHeads, .brief:
                 guard let siblings = try? Siblings(encoded: record.body) else {
                     self.init(name: name, digest: nil)
                     return
@@ -115,19 +123,21 @@ package struct ObjectPage: Sendable {
     /// Fills a page from `records`, which must be in storage order, up to the limits.
     package init(
         _ records: some Sequence<(ObjectName, StoredRecord)>, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape,
-        overBefore moment: WallTime? = nil
+        overBefore moment: WallTime? = nil, readBytesMax: Int = .max
     ) {
         var bytes = 0
+        var readBytes = 0
         for (looked, (name, stored)) in records.enumerated() {
             guard let entry = ListedObject(name, stored, shape, overBefore: moment) else {
                 if Self.mayLook(looked, countMax) { continue }
                 self.next = name
                 return
             }
-            guard self.hasRoom(bytes, countMax, bytesMax) else {
+            guard self.hasRoom(bytes, countMax, bytesMax), readBytes < readBytesMax else {
                 self.next = name
                 return
             }
+            if case .present(let record) = stored { readBytes += record.body.readableBytes }
             bytes += entry.bytes
             self.entries.append(entry)
         }
@@ -185,18 +195,24 @@ package struct RecordChange: Hashable, Sendable {
 
     /// Describes the replacement of `stored` by `after`.
     package init(_ stored: StoredRecord, after: ObjectRecord, effect: Effect = .write) {
-        self.effect = effect
+        var before = Before.absent
         var old = Footprint()
         switch stored {
-        case .absent: self.before = .absent
-        case .corrupt: self.before = .unreadable
+        case .absent: break
+        case .corrupt: before = .unreadable
         case .present(let record):
-            self.before = .record(record.digest)
+            before = .record(record.digest)
             old = Footprint(record)
         }
-        let new = Footprint(after)
-        (self.old, self.new) = (old, new)
+        self.init(before: before, after: after.digest, old: old, new: Footprint(after), effect: effect)
+    }
+
+    init(before: Before, after: RecordDigest, old: Footprint, new: Footprint, effect: Effect = .write) {
+        self.effect = effect
+        self.before = before
+        self.after = after
+        self.old = old
+        self.new = new
         self.existence = new.isLive == old.isLive ? .same : new.isLive ? .begun : .ended
-        self.after = after.digest
     }
 }

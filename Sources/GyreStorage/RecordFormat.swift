@@ -108,8 +108,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case owner = 0x03
     /// The hint backlogs, encoded as `HintTotals.body`.
     case hintTotals = 0x04
-    /// The number of stored Merkle tree checkpoints: 4 bytes, big-endian. The next change to an object deletes this
-    /// record.
+    /// Present while the stored Merkle trees are valid (`TreeLog`): 4 bytes, big-endian.
     case checkpoint = 0x05
     /// An empty record that exists while a node runs without syncing each write. Only a clean shutdown deletes it.
     case unsynced = 0x06
@@ -119,6 +118,8 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case changes = 0x08
     /// How many changes were not synced when a write began: 8 bytes, big-endian. It is read only from the write-ahead log.
     case unsyncedMarker = 0x09
+    /// The number of transaction records: 8 bytes, big-endian. It shows a salvage whether any of them is lost.
+    case transactionCount = 0x0A
     /// The last known member records.
     case members = 0x11
     /// The properties of the buckets.
@@ -150,6 +151,12 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case strictness = 0x1E
     /// The history of the change log across restarts (`LogRuns`).
     case logRuns = 0x1F
+    /// What the store has lost (`GapDocument`).
+    case gaps = 0x20
+    /// The lease numbers that the members have published.
+    case leases = 0x21
+    /// Where the scrub continues.
+    case scrub = 0x22
 
     /// The record that stores `document`.
     package init(_ document: StorageRequest.Document) {
@@ -169,6 +176,9 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
         case .missedWrites: self = .missedWrites
         case .ballots: self = .ballots
         case .logRuns: self = .logRuns
+        case .gaps: self = .gaps
+        case .leases: self = .leases
+        case .scrub: self = .scrub
         }
     }
 

@@ -234,6 +234,15 @@ package enum RecordRules {
         }
     }
 
+    /// Like `collect`, for an encoded record. Returns nil if nothing changes.
+    package static func collected(
+        _ record: ByteBuffer, expiredBefore moment: WallTime, datedSince date: WallTime?, retires: Bool,
+        name: ObjectName
+    ) -> ByteBuffer? {
+        let stored = self.storedRecord(record, name)
+        return self.collect(stored, expiredBefore: moment, datedSince: date, retires: retires, name: name).write?.body
+    }
+
     /// Merges another replica's record into the stored one. With `heals`, a corrupt stored record is replaced.
     ///
     /// An empty record, which stands for a key that was never written, is never stored and cannot heal a corrupt one.

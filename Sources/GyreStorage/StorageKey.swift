@@ -22,6 +22,8 @@ package enum StorageTable: UInt8, Sendable {
     case transactions = 0x07
     /// The change log: one record per commit, with the names that it changed.
     case changes = 0x08
+    /// The changes since the checkpoint of the Merkle trees: one record per commit.
+    case treeLog = 0x09
 }
 
 /// The storage key of a record: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.

@@ -107,9 +107,8 @@ package enum StorageRequest: Sendable {
     indirect case changes(StorageTag, LogRequest)
     /// Requests the store's statistics. Reply: `figures`.
     case figures(StorageTag)
-    /// Stores at most one Merkle tree checkpoint per partition. The next change to an object invalidates them. Reply:
-    /// `kept`.
-    case checkpoint(StorageTag, trees: [ByteBuffer])
+    /// Stores a checkpoint of the Merkle trees in several steps. `CheckpointRequest` lists the replies.
+    indirect case checkpoint(StorageTag, CheckpointRequest)
     /// Reads or writes the hints for another node. `HintRequest` lists the replies.
     indirect case hint(StorageTag, HintRequest)
     /// Lists objects in storage order. Replies: `listed`, or `refused(.corrupt)` if the scan meets a damaged block.
@@ -162,6 +161,12 @@ package enum StorageRequest: Sendable {
         case strictness = 14
         /// The history of the change log across restarts (`LogRuns`).
         case logRuns = 15
+        /// What the store has lost (`GapDocument`).
+        case gaps = 16
+        /// The lease numbers that the members have published.
+        case leases = 17
+        /// Where the scrub continues, as partition × 1,024 + leaf: 4 bytes, big-endian.
+        case scrub = 18
     }
 
     package var tag: StorageTag {
@@ -190,9 +195,9 @@ package enum StorageRequest: Sendable {
     package var isBackground: Bool {
         switch self {
         case .merge(_, _, _, let kind, _, _): kind == .background
-        case .list(_, let range): range.isOrdered || range.shape != .heads
-        case .remove, .collect, .endings: true
-        case .read, .update, .heal, .lease, .keep, .figures, .checkpoint, .hint, .transactions, .changes, .view: false
+        case .list(_, let range): range.isOrdered || !range.shape.isOfHeads
+        case .remove, .collect, .endings, .checkpoint: true
+        case .read, .update, .heal, .lease, .keep, .figures, .hint, .transactions, .changes, .view: false
         }
     }
 
@@ -362,6 +367,8 @@ package enum StorageOutcome: Sendable {
     case leased(ceiling: UInt64)
     /// The document is durable.
     case kept
+    /// The checkpoint is durable. `isComplete` is false if obsolete log entries remain.
+    case trimmed(isComplete: Bool)
     /// The current extent of the change log, and any entries that were read.
     indirect case changes(LogPage)
     /// The store's statistics.
@@ -381,75 +388,6 @@ package struct StorageReply: Sendable {
     package init(tag: StorageTag, outcome: StorageOutcome) {
         self.tag = tag
         self.outcome = outcome
-    }
-}
-
-/// The state that a node reads from its disk at startup.
-package struct RecoveredState: Sendable {
-    /// Every dot this node ever issued has a counter below this one.
-    package var counterFloor: UInt64
-    /// The document `members`, if there is one.
-    package var members: ByteBuffer?
-    /// The document `buckets`, if there is one.
-    package var buckets: ByteBuffer?
-    /// The document `ring`, if there is one.
-    package var ring: ByteBuffer?
-    /// The totals of the stored hints, one for each target node.
-    package var hints: [HintBacklog] = []
-    /// The document `author`, if there is one.
-    package var author: NodeID?
-    /// Whether `author` was generated when the store was opened. No dot can then have been issued under it, so peers
-    /// need not confirm that the disk is up to date.
-    package var isAuthorUnused = false
-    /// The document `presence`, if there is one.
-    package var presence: ByteBuffer?
-    /// The document `bucketLeaves`, if there is one that can be read.
-    package var bucketLeaves: ByteBuffer?
-    /// The document `usage`, if there is one that can be read.
-    package var usage: ByteBuffer?
-    /// The document `strictness`, if there is one.
-    package var strictness: ByteBuffer?
-    /// The document `access`, if there is one.
-    package var access: ByteBuffer?
-    /// The document `regions`, if there is one.
-    package var regions: ByteBuffer?
-    /// The document `missedWrites`, if there is one.
-    package var missedWrites: ByteBuffer?
-    /// The document `ballots`, if there is one.
-    package var ballots: ByteBuffer?
-    /// The document `logRuns`, if there is one.
-    package var logRuns: ByteBuffer?
-    /// The range of the change log that is on disk.
-    package var changes = LogExtent()
-    /// Whether the previous process may have sent writes to other nodes that this disk does not have.
-    package var mayHaveForgotten = false
-    /// Whether the rebuild of a lost disk has finished (the document `refilled`).
-    package var isRefilled = false
-    /// Whether the index of tombstones and expiries (`Ending`) is complete. In a store from an older program, ordered
-    /// listings of all objects build the index. The node then writes the document `endings`.
-    package var hasEndings = true
-    /// Whether there are objects or tombstones.
-    package var holdsObjects = false
-    /// The Merkle tree checkpoints. Empty if an object changed after they were written.
-    package var trees: [ByteBuffer] = []
-    /// The records of transactions, sorted by key.
-    package var transactions: [(key: ByteBuffer, value: ByteBuffer)] = []
-
-    /// Decodes the document `author`. Returns nil if it is malformed.
-    package static func author(from body: ByteBuffer) -> NodeID? {
-        guard body.readableBytes == 8, let value = body.getInteger(at: body.readerIndex, as: UInt64.self), value != 0
-        else { return nil }
-        return NodeID(rawValue: value)
-    }
-
-    /// The default arguments describe a new data directory.
-    package init(
-        counterFloor: UInt64 = 1, members: ByteBuffer? = nil, buckets: ByteBuffer? = nil, hints: [HintBacklog] = []
-    ) {
-        self.counterFloor = counterFloor
-        self.members = members
-        self.buckets = buckets
-        self.hints = hints
     }
 }
 

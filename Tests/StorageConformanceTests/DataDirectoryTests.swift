@@ -148,10 +148,12 @@ struct DataDirectoryTests {
         }
     }
 
-    @Test func aStoreWithoutItsCurrentFileIsRefused() throws {
-        _ = try self.open()
+    @Test func aMissingCurrentFileIsWrittenAgain() throws {
+        let node = try self.open().identity.node
         try FileManager.default.removeItem(atPath: self.path + "/store/CURRENT")
-        #expect(self.refusal { try self.open() } == .storeIncomplete(path: self.path + "/store"))
+        let directory = try self.open()
+        #expect(directory.repairs == [.restoredCurrent])
+        #expect(directory.identity.node == node)
     }
 
     @Test(arguments: ["plain", "with \"quotes\" and \\", "line\nbreak\u{1}", "snow ☃ and 🛒", ""])

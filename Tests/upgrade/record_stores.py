@@ -212,6 +212,15 @@ def format25(cluster):
     pack(nodes, "format25")
 
 
+def format26(cluster):
+    """0.23.0: one node with values of every type. It was stopped cleanly, so it has Merkle trees in the old layout."""
+    node = serve(cluster, cluster.directory / "n1")
+    wait_for_ballots(node)
+    write_every_type(node.client())
+    node.stop()
+    pack([node], "format26")
+
+
 def store(cluster):
     """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers."""
     nodes = three_nodes(cluster)
@@ -291,7 +300,7 @@ def pack(nodes, name):
 def main():
     writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
     single_nodes = {write.__name__: write for write in writers}
-    clusters = {write.__name__: write for write in (store, format21, format22, format25)}
+    clusters = {write.__name__: write for write in (store, format21, format22, format25, format26)}
     if len(sys.argv) != 3 or sys.argv[1] not in single_nodes | clusters:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

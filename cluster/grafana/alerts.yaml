@@ -71,6 +71,20 @@ groups:
           summary: "{{ $labels.instance }} found corrupt records on its disk"
           description: The node restores corrupt records from other replicas. If more corrupt records appear, replace the disk.
 
+      - alert: GyreStoreIncomplete
+        expr: gyre_store_damaged > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The store of {{ $labels.instance }} is damaged or is being rebuilt"
+          description: The node fetches what it has lost from other replicas. Run 'gyre status', which names the command to run if the node cannot repair itself.
+
+      - alert: GyreStoreWasRepaired
+        expr: gyre_damaged_directories > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has replaced damaged files of its store"
+          description: Check the disk. When 'gyre status' reports no problem, delete the damaged-N directories in the data directory, which ends this alert.
+
       - alert: GyreDiskSlow
         expr: rate(gyre_storage_stalls_total[5m]) > 0
         for: 10m

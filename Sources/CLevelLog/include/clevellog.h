@@ -67,6 +67,17 @@ int gyre_write_out(int descriptor, bool waits);
 /// failing, which LevelDB never forgets. Not before the database is open, and no longer when it is to be closed. Any thread.
 void gyre_log_env_set_waits(leveldb_env_t *env, bool waits);
 
+/// Keeps compactions from beginning, or lets them begin again. They must not be held when the database is closed.
+void gyre_log_env_hold_compactions(leveldb_env_t *env, bool holds);
+
+/// Copies up to `capacity` numbers of tables in which a read has found damage, and returns how many there are. Thread-safe.
+size_t gyre_log_env_damaged_tables(leveldb_env_t *env, uint64_t *numbers, size_t capacity);
+
+/// Whether the current log, or the manifest, has been deleted or truncated. A deleted manifest is written again when the
+/// database is closed. Thread-safe.
+bool gyre_log_env_has_lost_log(leveldb_env_t *env);
+bool gyre_log_env_has_lost_manifest(leveldb_env_t *env);
+
 /// Asks the processor for memory that is needed soon, without waiting for it.
 static inline void gyre_prefetch(const void *address) { __builtin_prefetch(address); }
 

@@ -1,5 +1,6 @@
 import Glibc
 package import GyreBase
+import GyreStorage
 import GyreSystem
 
 /// Why a data directory cannot be used. Each description includes a remedy.
@@ -16,8 +17,9 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
     case newerFormat(path: String, found: UInt64, newestKnown: FormatVersion)
     /// `identity.json` is malformed.
     case identity(path: String, reason: String)
-    /// The store has tables, but LevelDB's `CURRENT` file is missing.
-    case storeIncomplete(path: String)
+    /// The store is too damaged to open. It must be rebuilt, or an operator must accept the loss. `identity` is nil if
+    /// that file is missing too.
+    case unusable(path: String, cause: String, identity: NodeIdentity?)
     /// The store cannot be opened.
     case store(StoreOpenError)
 
@@ -40,9 +42,7 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
         case .identity(let path, let reason):
             "cannot read \(path): \(reason). Restore the file from a backup, or delete it. Without the file, "
                 + "the node keeps its data and starts with a new identity."
-        case .storeIncomplete(let path):
-            "the file CURRENT is missing from the store in \(path). Restore the store from a backup, or move it "
-                + "away. Without a store, the node starts with a new identity and is rebuilt from the other nodes."
+        case .unusable(let path, let cause, _): "the store in \(path) cannot be opened: \(cause)"
         case .store(let error): error.description
         }
     }
@@ -68,8 +68,10 @@ package final class DataDirectory: Sendable {
     /// The identity of the node that owns the directory.
     package let identity: NodeIdentity
     package let origin: IdentityOrigin
-    /// The path to which a store was moved because it had been restored from a copy, or nil if none was moved.
+    /// The path to which a store was moved because it was damaged or an outdated copy, or nil if none was moved.
     package let storeSetAside: String?
+    /// What was done to the store before it was opened.
+    package let repairs: [StoreRepairEvent]
     package let engine: LevelDBEngine
     private let lock: DirectoryLock
     private let newest: FormatVersion
@@ -99,8 +101,7 @@ package final class DataDirectory: Sendable {
         var options = options
         options.spareFile = path + "/spare"
         if let room = Files.room(path) { options.fit(to: DiskRoom(freeBytes: room.free, sizeBytes: room.size)) }
-        let hasStore = Files.exists(store + "/CURRENT")
-        if !hasStore, Files.containsTables(store) { throw .storeIncomplete(path: store) }
+        let hasStore = Files.exists(store + "/CURRENT") || Files.containsTables(store)
         switch (noted, hasStore) {
         case (let noted?, true): (self.origin, self.identity) = (.kept, noted.settled(name))
         case (let noted?, false) where noted.isPending:
@@ -127,15 +128,58 @@ package final class DataDirectory: Sendable {
         // without an identity is adopted before the identity is written.
         let pending = self.identity.pending
         if noted != nil, !hasStore, noted != pending { try Self.write(pending, to: file) }
-        let adopting = self.origin == .identityWasLost
-        do throws(StoreOpenError) {
-            self.engine = try LevelDBEngine(
-                path: store, owner: self.identity.node, adopting: adopting, options: options)
-        } catch { throw .store(error) }
-        if noted != self.identity { try Self.write(self.identity, to: file) }
+        (self.engine, self.repairs) = try Self.openStore(
+            in: path, identity: self.identity, noted: noted, isNew: !hasStore, options: options)
+        var current = self.identity
+        current.hasGaps = self.engine.recovered.gaps.hasGaps
+        if try Self.notedIdentity(file, newest) != current { try Self.write(current, to: file) }
         Self.keepSpare(options.spareFile)
         do throws(FileError) { try Directories.sync(path) } catch {
             throw .inaccessible(path: path, reason: error.description)
+        }
+    }
+
+    /// Opens the store, and repairs it first if necessary. Opening may reveal further damage.
+    private static func openStore(
+        in path: String, identity: NodeIdentity, noted: NodeIdentity?, isNew: Bool, options: LevelDBOptions
+    ) throws(DataDirectoryError) -> (LevelDBEngine, [StoreRepairEvent]) {
+        let store = path + "/store"
+        let notes = StoreNotes(store: store)
+        var repair = StoreRepair(directory: path, options: options)
+        var attemptsLeft = 3
+        func unusable(_ cause: String) -> DataDirectoryError {
+            let prefix = "cannot open the store in \(store): "
+            let brief = cause.hasPrefix(prefix) ? String(cause.dropFirst(prefix.count)) : cause
+            return .unusable(path: store, cause: brief, identity: noted)
+        }
+        while true {
+            attemptsLeft -= 1
+            do throws(StoreRepairError) {
+                if !isNew {
+                    try repair.run { () throws(FileError) in
+                        guard var marked = noted else { return }
+                        marked.hasGaps = true
+                        try AtomicFile.write(Array(marked.json.utf8), to: path + "/identity.json", mode: 0o644)
+                    }
+                }
+            } catch {
+                switch error {
+                case .unusable(let cause): throw unusable(cause)
+                case .failed(let failure): throw .store(.store(failure))
+                }
+            }
+            do throws(StoreOpenError) {
+                let engine = try LevelDBEngine(
+                    path: store, owner: identity.node, adopting: noted == nil && !isNew,
+                    maySalvage: attemptsLeft > 0 && repair.isEnabled, options: options)
+                // If the note remains, the next start merely repeats the repair.
+                try? notes.remove(.acceptLoss)
+                return (engine, repair.events)
+            } catch {
+                if attemptsLeft > 0, repair.maySalvage { continue }
+                guard let cause = error.damage else { throw .store(error) }
+                throw unusable(cause)
+            }
         }
     }
 
@@ -163,6 +207,22 @@ package final class DataDirectory: Sendable {
         } catch { throw .inaccessible(path: store, reason: error.description) }
     }
 
+    /// Whether `noteStoreIsBehind` was called for this store, and nothing has been decided since.
+    package var isBehind: Bool { StoreNotes(store: self.path + "/store").has(.behind) }
+
+    /// Records that the store is an outdated copy.
+    package func noteStoreIsBehind() throws(DataDirectoryError) { try Self.write(.behind, in: self.path) }
+
+    /// Makes the next start keep the store although it is an outdated copy.
+    package func noteStoreIsKept() throws(DataDirectoryError) { try Self.write(.keepOutdated, in: self.path) }
+
+    fileprivate static func write(_ note: StoreNotes.Name, in directory: String) throws(DataDirectoryError) {
+        let notes = StoreNotes(store: directory + "/store")
+        do throws(FileError) { try notes.write(note) } catch {
+            throw .inaccessible(path: notes.store, reason: error.description)
+        }
+    }
+
     /// Updates `identity.json` for the next start.
     package func note(_ change: (inout NodeIdentity) -> Void) throws(DataDirectoryError) {
         let file = self.path + "/identity.json"
@@ -173,6 +233,14 @@ package final class DataDirectory: Sendable {
 
     /// Renames the store if it has the `putBackMark` file, and returns its new path.
     private static func setAside(_ store: String, in directory: String) throws(DataDirectoryError) -> String? {
+        if StoreNotes(store: store).has(.rebuild) {
+            let setAside = SetAside(in: directory)
+            let number = setAside.nextNumber
+            do throws(FileError) { try setAside.move(store, to: "store", in: number) } catch {
+                throw .inaccessible(path: store, reason: error.description)
+            }
+            return setAside.path(number) + "/store"
+        }
         guard Files.exists(store + Self.putBackMark) else { return nil }
         var number = 1
         while Files.exists("\(store).put-back-\(number)") { number += 1 }
@@ -230,6 +298,30 @@ extension NodeIdentity {
         pending.isPending = true
         return pending
     }
+}
+
+/// A data directory whose store is not open. It stays locked until the last reference is released.
+package final class ClosedDirectory: Sendable {
+    private let path: String
+    private let lock: DirectoryLock
+
+    package init(path: String) throws(DataDirectoryError) {
+        self.path = path
+        self.lock = try DirectoryLock(path)
+    }
+
+    /// Whether the disk has room for a second store of this size, and for compacting it.
+    package var fitsSecondStore: Bool {
+        guard let (free, size) = Files.room(self.path + "/store") else { return false }
+        let bytes = Files.bytes(inDirectory: self.path + "/store")
+        return free > bytes && !DiskRoom(freeBytes: free - bytes, sizeBytes: size).refusesPuts(already: true)
+    }
+
+    /// Makes the next start set the store aside, and rebuild it from the other nodes.
+    package func requestRebuild() throws(DataDirectoryError) { try DataDirectory.write(.rebuild, in: self.path) }
+
+    /// Makes the next start continue with whatever is readable.
+    package func acceptLoss() throws(DataDirectoryError) { try DataDirectory.write(.acceptLoss, in: self.path) }
 }
 
 /// The lock on a data directory: an `flock` on the file `LOCK`, which contains the holder's PID.

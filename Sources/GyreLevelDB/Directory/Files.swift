@@ -72,6 +72,39 @@ enum Files {
         return (UInt64(figures.f_bavail) &* unit, UInt64(figures.f_blocks) &* unit)
     }
 
+    /// The size of a file, or nil if it does not exist.
+    static func size(_ path: String) -> UInt64? {
+        var status = stat()
+        return stat(path, &status) == 0 ? UInt64(clamping: status.st_size) : nil
+    }
+
+    /// Reads a whole file, with zeros in place of unreadable sectors. Returns nil if the file does not exist.
+    static func readAll(_ path: String) throws(FileError) -> [UInt8]? {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else {
+            if errno == ENOENT { return nil }
+            throw FileError("open", path)
+        }
+        defer { close(descriptor) }
+        let pageBytes = 4_096
+        var bytes = [UInt8](repeating: 0, count: Int(self.size(path) ?? 0))
+        var offset = 0
+        while offset < bytes.count {
+            let count = bytes.withUnsafeMutableBytes { buffer in
+                pread(descriptor, buffer.baseAddress?.advanced(by: offset), buffer.count - offset, off_t(offset))
+            }
+            if count == 0 { break }
+            if count > 0 {
+                offset += count
+            } else if errno == EIO {
+                offset = (offset / pageBytes + 1) * pageBytes
+            } else if errno != EINTR {
+                throw FileError("read", path)
+            }
+        }
+        return bytes
+    }
+
     /// Reads up to `bytesMax` bytes of a file. Returns nil if the file does not exist.
     static func read(_ path: String, bytesMax: Int) throws(FileError) -> [UInt8]? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)

@@ -27,6 +27,8 @@ package struct NodeIdentity: Hashable, Sendable {
     package var isPending: Bool
     /// The format that a program must support to open the directory.
     package var format = FormatVersion.first
+    /// Whether the store may have gaps. The file then demands `FormatVersion.gaps`, whatever `format` is.
+    package var hasGaps = false
     /// The N and Q by which the stored keys are placed. Nil until a version of Gyre that records them has opened the
     /// directory. Once the ring specifies N, the N here follows the ring.
     package var numbers: RingNumbers?
@@ -46,13 +48,14 @@ package struct NodeIdentity: Hashable, Sendable {
 
     /// One JSON object on one line.
     package var json: String {
-        "{\"format_version\":\(self.format),\"node\":\"\(self.node)\",\"cluster\":"
+        "{\"format_version\":\(self.hasGaps ? max(self.format, .gaps) : self.format),\"node\":\"\(self.node)\",\"cluster\":"
             + "\(Self.quoted(self.cluster)),\"name\":\(Self.quoted(self.name))"
             + (self.replaces.map { ",\"replaces\":\"\($0)\"" } ?? "") + (self.isPending ? ",\"pending\":1" : "")
             + (self.numbers.map { ",\"replicas\":\($0.replicas),\"partitions\":\($0.partitions)" } ?? "")
-            + self.clusterIDField + "}\n"
+            + self.clusterIDField + self.baseFormatField + "}\n"
     }
 
+    private var baseFormatField: String { self.hasGaps ? ",\"base_format\":\(self.format)" : "" }
     private var clusterIDField: String { self.clusterID.map { ",\"cluster_id\":\"\($0)\"" } ?? "" }
 
     /// Why a file is not a valid identity.
@@ -93,6 +96,10 @@ package struct NodeIdentity: Hashable, Sendable {
         if case .number(1)? = fields["pending"] { isPending = true } else { isPending = false }
         self.init(node: node, cluster: cluster, name: name, replaces: replaces, isPending: isPending)
         self.format = format
+        if case .number(let number)? = fields["base_format"], let base = UInt16(exactly: number) {
+            self.format = min(format, FormatVersion(rawValue: base))
+            self.hasGaps = true
+        }
         if let field = fields["cluster_id"] {
             guard case .text(let hexadecimal) = field, let id = ClusterID(hexadecimal: hexadecimal) else {
                 throw .malformed("the field cluster_id must be 16 hexadecimal digits")

@@ -1,3 +1,4 @@
+import Glibc
 import GyreSystem
 
 /// A small file in a data directory that the store does not depend on. Reads and writes block.
@@ -8,6 +9,12 @@ package struct NoteFile: Sendable {
 
     /// Refers to the file `name` in `directory`. The file need not exist.
     package init(_ name: String, in directory: DataDirectory) { self.path = "\(directory.path)/\(name)" }
+
+    /// Refers to a file in a directory whose store is not open.
+    package init(_ name: String, inDirectory path: String) { self.path = "\(path)/\(name)" }
+
+    /// Deletes the file if that is possible.
+    package func remove() { unlink(self.path) }
 
     /// Returns the contents, or nil if the file does not exist.
     package func read() throws -> [UInt8]? { try Files.read(self.path, bytesMax: Self.bytesMax) }

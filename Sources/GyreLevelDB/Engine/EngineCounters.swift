@@ -13,6 +13,10 @@ final class EngineCounters: Sendable {
     /// The approximate size on disk of the live records, and of the records replaced or removed since startup.
     let liveBytes = Atomic<Int64>(0)
     let garbageMade = Atomic<Int64>(0)
+    /// A lower bound on the expiry times in the expiry index, at which scans for expired objects begin. Without it,
+    /// LevelDB would step over each removed entry at the front of the index that has not been compacted yet.
+    let firstExpiry = Atomic<UInt64>(Ending.firstExpiry.rawValue)
+    let setAsideCount = Atomic<Int>(0)
     private let hints = Mutex(HintTotals())
     private let groups = Mutex(CommitFigures())
     private let lastDamage = Mutex<String?>(nil)
@@ -22,6 +26,9 @@ final class EngineCounters: Sendable {
         self.corruptRecords.wrappingAdd(1, ordering: .relaxed)
         self.lastDamage.withLock { $0 = text }
     }
+
+    /// Records damage to a file that no request has met.
+    func noteDamagedFile(_ text: String) { self.lastDamage.withLock { $0 = $0 ?? text } }
 
     /// LevelDB's most recent corruption message.
     var damage: String? { self.lastDamage.withLock { $0 } }

@@ -28,6 +28,18 @@ enum LookupError: Error, CustomStringConvertible {
 /// `@unchecked Sendable`: LevelDB allows calls from any thread without a lock (its `doc/index.md`, "Concurrency"). The
 /// pointers never change between `init` and `deinit`, and any reference keeps the database open.
 final class LevelDB: @unchecked Sendable {
+    /// The purpose for which a database is opened.
+    enum Mode {
+        case serving
+        /// No compaction runs, because one that met damage would make all writes fail.
+        case salvaging
+        /// Like `salvaging`, but damaged parts of the log are skipped.
+        case skippingDamagedLog
+        /// The manifest is first recreated from the tables. Reads are wrong until everything has been compacted.
+        case recreatingManifest
+    }
+
+    let path: String
     private let database: OpaquePointer
     private let options: OpaquePointer
     private let policy: OpaquePointer?
@@ -42,9 +54,11 @@ final class LevelDB: @unchecked Sendable {
     /// The filter's counters. Nil unless Gyre's own filter is in use.
     let filter: FilterPolicy?
 
-    /// Opens or creates the database in the directory `path`, with all of LevelDB's integrity checks enabled.
-    init(path: String, _ settings: LevelDBOptions) throws(StorageFailure) {
-        do throws(FileError) { self.bytesCutOff = try LogTail.cut(inDirectory: path) } catch {
+    /// Opens or creates the database in the directory `path`.
+    init(path: String, _ settings: LevelDBOptions, _ mode: Mode = .serving) throws(StorageFailure) {
+        let isStrict = mode == .serving || mode == .salvaging
+        self.path = path
+        do throws(FileError) { self.bytesCutOff = isStrict ? try LogTail.cut(inDirectory: path) : 0 } catch {
             throw StorageFailure("cannot open the store in \(path): \(error)")
         }
         guard let options = leveldb_options_create(), let reads = leveldb_readoptions_create(),
@@ -69,7 +83,7 @@ final class LevelDB: @unchecked Sendable {
             settings.logStep, Int32(settings.tableDescriptorsMax), settings.spareFile)
         if let environment = self.environment { leveldb_options_set_env(options, environment) }
         leveldb_options_set_create_if_missing(options, 1)
-        leveldb_options_set_paranoid_checks(options, 1)
+        leveldb_options_set_paranoid_checks(options, isStrict ? 1 : 0)
         leveldb_options_set_write_buffer_size(options, settings.writeBufferBytes)
         leveldb_options_set_max_file_size(options, settings.tableBytes)
         leveldb_options_set_block_size(options, settings.blockBytes)
@@ -83,20 +97,26 @@ final class LevelDB: @unchecked Sendable {
         leveldb_readoptions_set_fill_cache(reads, 0)
         leveldb_writeoptions_set_sync(synced, 1)
         var error: UnsafeMutablePointer<CChar>?
-        guard let database = leveldb_open(options, path, &error) else {
+        if mode == .recreatingManifest { leveldb_repair_db(options, path, &error) }
+        if let environment = self.environment, mode == .salvaging || mode == .skippingDamagedLog {
+            gyre_log_env_hold_compactions(environment, true)
+        }
+        guard error == nil, let database = leveldb_open(options, path, &error) else {
             let text = Self.taken(&error) ?? "no reason given"
             Self.release(options, reads, plain, synced, self.policy, self.environment)
             throw StorageFailure("cannot open the store in \(path): \(text)")
         }
         self.database = database
-        if let environment = self.environment { gyre_log_env_set_waits(environment, true) }
+        if let environment = self.environment { gyre_log_env_set_waits(environment, mode == .serving) }
     }
 
     deinit {
         self.stopWaiting()
         // Closing waits for the compaction thread, so stop throttling that thread.
         self.setTablesBehind(true)
+        if let environment = self.environment { gyre_log_env_hold_compactions(environment, false) }
         leveldb_close(self.database)
+        self.recordDamage()
         Self.release(
             self.options, self.reads, self.plainWrites, self.syncedWrites, self.policy, self.environment)
     }
@@ -174,6 +194,37 @@ final class LevelDB: @unchecked Sendable {
 
     /// The bytes that the running compaction has written. At least as much is freed when it deletes its input.
     var mergedBytes: UInt64 { self.environment.map { gyre_log_env_merged_bytes($0) } ?? 0 }
+
+    /// The numbers of the tables in which a read has found damage. Thread-safe.
+    var damagedTables: Set<UInt64> {
+        guard let environment = self.environment else { return [] }
+        let count = gyre_log_env_damaged_tables(environment, nil, 0)
+        guard count > 0 else { return [] }
+        var numbers = [UInt64](repeating: 0, count: count)
+        _ = gyre_log_env_damaged_tables(environment, &numbers, count)
+        return Set(numbers)
+    }
+
+    /// Notes `damagedTables` for the next start. If that fails, the next incarnation finds the damage again.
+    func recordDamage() { try? StoreNotes(store: self.path).addDamagedTables(self.damagedTables) }
+
+    /// Whether the current log has been deleted or truncated.
+    var hasLostLog: Bool { self.environment.map { gyre_log_env_has_lost_log($0) } ?? false }
+
+    /// Whether the manifest has been deleted or truncated.
+    var hasLostManifest: Bool { self.environment.map { gyre_log_env_has_lost_manifest($0) } ?? false }
+
+    /// The sizes of the current tables, by number.
+    var tableSizes: [UInt64: UInt64] {
+        var sizes: [UInt64: UInt64] = [:]
+        // Each table has a line such as " 17:2048['a' @ 1 : 1 .. 'b' @ 2 : 1]", in which keys are escaped.
+        for line in (self.property("leveldb.sstables") ?? "").utf8.split(separator: UInt8(ascii: "\n")) {
+            let words = line.dropFirst().prefix { $0 != UInt8(ascii: "[") }.split(separator: UInt8(ascii: ":"))
+            let numbers = words.compactMap { UInt64(Substring($0)) }
+            if numbers.count == 2 { sizes[numbers[0]] = numbers[1] }
+        }
+        return sizes
+    }
 
     /// The number of tables in level 0 that await compaction.
     var levelZeroTables: Int { self.property("leveldb.num-files-at-level0").flatMap { Int($0) } ?? 0 }

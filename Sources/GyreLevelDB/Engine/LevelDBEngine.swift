@@ -1,5 +1,6 @@
 package import GyreBase
 package import GyreStorage
+import GyreSystem
 package import NIOCore
 import Synchronization
 
@@ -13,6 +14,16 @@ package enum StoreOpenError: Error, Equatable, CustomStringConvertible {
     case owner(found: NodeID, expected: NodeID)
     /// The store contains objects but no owner record.
     case ownerMissing
+
+    /// What is damaged; nil if the error has another cause.
+    var damage: String? {
+        switch self {
+        case .store(let failure): failure.isCorruption ? failure.description : nil
+        case .record(let what): "its record of \(what) is corrupt"
+        case .ownerMissing: "it contains data but no record of the node that owns it"
+        case .owner: nil
+        }
+    }
 
     package var description: String {
         let advice = StorageFailure.refillAdvice
@@ -42,6 +53,8 @@ package final class LevelDBEngine: Sendable {
     let cache: RecordCache
     let values: ValueFiles
     let views = StoreViews()
+    /// The log of the Merkle trees as it was at startup. The writer continues a copy.
+    let treeLog: TreeLog?
     private let keepsFiles: Atomic<Bool>
     /// The bytes that were truncated from the log at startup, because the previous process left a write incomplete.
     /// Usually zero.
@@ -61,9 +74,9 @@ package final class LevelDBEngine: Sendable {
     /// Opens or creates the store of `owner` in the directory `path`.
     ///
     /// With `adopting`, `owner` takes over the store of another node. The objects remain valid, and no dot can be
-    /// issued twice because `owner` is a new identity.
+    /// issued twice because `owner` is a new identity. With `maySalvage`, it throws if it meets any damage.
     package init(
-        path: String, owner: NodeID, adopting: Bool = false, options: LevelDBOptions
+        path: String, owner: NodeID, adopting: Bool = false, maySalvage: Bool = false, options: LevelDBOptions
     ) throws(StoreOpenError) {
         self.path = path
         self.options = options
@@ -73,7 +86,10 @@ package final class LevelDBEngine: Sendable {
         do {
             self.database = try LevelDB(path: path, options)
             var recovered = try Self.recover(self.database, owner, adopting, into: self.counters)
-            if let author = try Self.beginIncarnation(self.database, options) {
+            self.treeLog = try self.database.openTreeLog(
+                &recovered, isWanted: options.logsTreeChanges, mustBeIntact: maySalvage)
+            recovered.suspects = SetAside(in: Directories.parent(of: path)).suspects(of: recovered.gaps.salvages)
+            if let author = try Self.beginIncarnation(self.database, options, recovered) {
                 recovered.author = author
                 recovered.isAuthorUnused = true
             }
@@ -84,7 +100,46 @@ package final class LevelDBEngine: Sendable {
         } catch let error as StorageFailure {
             throw .store(error)
         } catch { throw .store(StorageFailure("\(error)")) }
+        self.retireMissingValueFiles()
+        if StoreNotes(store: path).has(.damagedTables) { self.counters.noteDamagedFile("a table is damaged") }
     }
+
+    /// Opens a store for a `Survey`, without reading or writing anything.
+    init(surveying path: String, options: LevelDBOptions, _ mode: LevelDB.Mode) throws(StorageFailure) {
+        self.path = path
+        self.options = options
+        self.cache = RecordCache(bytesMax: 0, largeBytesMax: 0)
+        self.values = ValueFiles(inDirectory: path)
+        self.keepsFiles = Atomic(false)
+        self.treeLog = nil
+        self.recovered = RecoveredState()
+        self.database = try LevelDB(path: path, options, mode)
+    }
+
+    /// Keeps new value files from taking the numbers of missing ones, to which records still refer.
+    private func retireMissingValueFiles() {
+        _ = try? self.scan(from: ValuePlace(file: self.values.last + 1, offset: 0, length: 0).key) { key, value in
+            guard let (place, _) = ValuePlace.entry(ByteBuffer(bytes: key), ByteBuffer(bytes: value)) else {
+                return .end
+            }
+            self.values.retire(place.file)
+            return .skip(to: ValuePlace(file: place.file &+ 1, offset: 0, length: 0).key)
+        }
+    }
+
+    /// Writes the contents of the log to a table, and notes that the log is empty. Nothing may be written afterward.
+    func emptyLog() {
+        self.database.setTablesBehind(true)
+        self.database.flush()
+        let logs = Manifest.numbers(".log", among: Files.names(inDirectory: self.path))
+        guard logs.count == 1, let log = logs.first, Files.size("\(self.path)/\(Manifest.fileName(log, ".log"))") == 0
+        else { return }
+        // Without the note, the loss of the empty log merely causes a needless rebuild.
+        try? StoreNotes(store: self.path).write(.emptyLog, numbers: logs)
+    }
+
+    /// Whether a table is known to be damaged, which a salvage at the next start can repair.
+    package var hasDamagedTables: Bool { !self.database.damagedTables.isEmpty }
 
     /// Enables value files for large records. Versions without support for value files must not open the store
     /// afterward.
@@ -240,7 +295,7 @@ package final class LevelDBEngine: Sendable {
         figures.tombstones = self.counters.tombstones.load(ordering: .relaxed)
         figures.diskBytes = Files.bytes(inDirectory: self.path)
         figures.corruptRecords = self.counters.corruptRecords.load(ordering: .relaxed)
-        figures.isDamaged = self.damage != nil
+        figures.isDamaged = self.damage != nil || self.hasDamagedTables
         figures.commits = self.counters.commits.load(ordering: .relaxed)
         figures.committedWrites = self.counters.committedWrites.load(ordering: .relaxed)
         let filter = self.filterFigures
@@ -264,6 +319,9 @@ package final class LevelDBEngine: Sendable {
     /// LevelDB's most recent corruption message, or nil if it has found no corruption.
     package var damage: String? { self.counters.damage }
 
+    /// The number of `damaged-N` directories beside the store, as of the last check.
+    package var setAsideCount: Int { self.counters.setAsideCount.load(ordering: .relaxed) }
+
     /// Group commit statistics since the store was opened.
     package var commitFigures: CommitFigures { self.counters.commitFigures }
 
@@ -276,149 +334,5 @@ package final class LevelDBEngine: Sendable {
     private var maybes: UInt64 {
         guard let filter = self.database.filter else { return 0 }
         return filter.checks.load(ordering: .relaxed) &- filter.negatives.load(ordering: .relaxed)
-    }
-
-    // MARK: - Opening
-
-    private static func recover(
-        _ database: LevelDB, _ owner: NodeID, _ adopting: Bool, into counters: EngineCounters
-    ) throws -> RecoveredState {
-        var state = RecoveredState()
-        guard let ownerBody = try self.body(.owner, database, "its node ID") else {
-            try self.claim(database, owner: owner)
-            return state
-        }
-        guard ownerBody.readableBytes == 8, let found = ownerBody.getInteger(at: ownerBody.readerIndex, as: UInt64.self)
-        else { throw StoreOpenError.record("its node ID") }
-        if found != owner.rawValue, adopting {
-            try self.note(owner, in: database)
-        } else if found != owner.rawValue {
-            throw StoreOpenError.owner(found: NodeID(rawValue: found), expected: owner)
-        }
-        if let body = try self.body(.counts, database, "the key counts") {
-            guard let counts = try? ObjectCounts(decoding: body) else { throw StoreOpenError.record("the key counts") }
-            counters.set(counts)
-        }
-        if let body = try self.body(.lease, database, "the reserved sequence numbers") {
-            guard body.readableBytes == 8, let ceiling = body.getInteger(at: body.readerIndex, as: UInt64.self) else {
-                throw StoreOpenError.record("the reserved sequence numbers")
-            }
-            state.counterFloor = max(1, ceiling)
-        }
-        if let body = try self.body(.hintTotals, database, "the hint totals") {
-            guard let totals = try? HintTotals(decoding: body) else { throw StoreOpenError.record("the hint totals") }
-            counters.set(totals)
-            state.hints = totals.backlogs
-        }
-        state.members = try self.body(.members, database, "the members")
-        if let body = try self.body(.author, database, "the writer ID") {
-            // Without the writer ID, the node might issue dots under an ID whose sequence numbers are no longer
-            // reliable.
-            guard let author = RecoveredState.author(from: body) else { throw StoreOpenError.record("the writer ID") }
-            state.author = author
-        }
-        state.isRefilled = try self.body(.refilled, database, "the rebuild") != nil
-        // An unreadable marker counts as missing, which causes the expiry index to be backfilled again.
-        state.hasEndings = (try? self.body(.endings, database, "the expiry index")) != nil
-        state.holdsObjects = counters.objectCounts != ObjectCounts()
-        state.trees = self.trees(database)
-        state.transactions = try database.transactions()
-        state.buckets = try self.body(.buckets, database, "the bucket properties")
-        state.strictness = try self.body(.strictness, database, "the strict-redis setting")
-        state.access = try self.body(.access, database, "the users")
-        state.regions = try self.body(.regions, database, "the regions")
-        state.missedWrites = try self.body(.missedWrites, database, "the missed writes")
-        state.ballots = try self.body(.ballots, database, "the ballot lease")
-        state.logRuns = try self.body(.logRuns, database, "the runs of the change log")
-        if let body = try self.body(.changes, database, "the change log") {
-            state.changes = try LogExtent(decoding: body)
-        }
-        state.mayHaveForgotten = try self.body(.unsynced, database, "unsynced writes") != nil
-        state.ring = try self.body(.ring, database, "the ring")
-        state.presence = try self.body(.presence, database, "its last contact with the cluster")
-        // These two records are recomputed if they are unreadable.
-        state.bucketLeaves = try? self.body(.bucketLeaves, database, "the Merkle leaves of buckets")
-        state.usage = try? self.body(.usage, database, "the usage of buckets")
-        return state
-    }
-
-    /// Durably switches to a new writer ID if the previous incarnation may have lost dots that other nodes have seen.
-    /// It also records whether this incarnation may lose any. Returns the new ID, or nil if the ID is unchanged.
-    ///
-    /// Dots can be lost in two ways. First, the log may have been truncated. After a crash, the truncated write was
-    /// never acknowledged, but if the disk corrupted it instead, it may have reserved sequence numbers. Second, without
-    /// an fsync for each write, a power or disk failure can drop writes that other nodes have received, and leave no
-    /// trace in the log.
-    ///
-    /// A causal context that covers a lost dot would delete its value from the other replicas too
-    /// (docs/internals/causality.md). Such a loss cannot be distinguished from a killed process, so every unclean
-    /// shutdown counts.
-    private static func beginIncarnation(_ database: LevelDB, _ options: LevelDBOptions) throws -> NodeID? {
-        let mark = NodeRecord.unsynced
-        let isMarked = try self.body(mark, database, "unsynced writes") != nil
-        let marks = options.mayForgetDots
-        var batch = try WriteBatch()
-        if marks, !isMarked { batch.put(mark.key, mark.value(ByteBuffer())) }
-        if isMarked, !marks { batch.delete(mark.key) }
-        var author: NodeID?
-        if isMarked || database.bytesCutOff > 0 {
-            let name = NodeID(rawValue: UInt64.random(in: 1...UInt64.max))
-            batch.put(NodeRecord.author.key, NodeRecord.author.value(ByteBuffer(integer: name.rawValue)))
-            author = name
-        }
-        if batch.count > 0 { try database.write(batch, isSynced: true) }
-        return author
-    }
-
-    /// Estimates the live bytes from the recorded value, or else from the size of all tables. `SpaceState` corrects it
-    /// later.
-    private static func liveBytes(_ database: LevelDB) -> Int64 {
-        guard let body = try? self.body(.liveBytes, database, "the live bytes"), body.readableBytes == 8,
-            let bytes = body.getInteger(at: body.readerIndex, as: Int64.self)
-        else { return database.tableBytes }
-        return bytes
-    }
-
-    private static func body(_ record: NodeRecord, _ database: LevelDB, _ what: String) throws -> ByteBuffer? {
-        do {
-            guard let value = try database.value(record.key) else { return nil }
-            return try record.body(value)
-        } catch LookupError.unreadable(let text) {
-            throw StorageFailure("cannot read the store's record of \(what): \(text)")
-        } catch { throw StoreOpenError.record(what) }
-    }
-
-    /// Loads the Merkle tree checkpoints. Returns none if any is missing, because the trees can be rebuilt.
-    private static func trees(_ database: LevelDB) -> [ByteBuffer] {
-        guard let mark = try? self.body(.checkpoint, database, "the checkpoint"), mark.readableBytes == 4,
-            let count = mark.getInteger(at: mark.readerIndex, as: UInt32.self), count <= 65_536
-        else { return [] }
-        var trees: [ByteBuffer] = []
-        for number in 0..<count {
-            guard let tree = try? database.value(StorageKey.checkpoint(number)) else { return [] }
-            trees.append(tree)
-        }
-        return trees
-    }
-
-    /// Records the owner of a store that has none. The store must be empty.
-    private static func claim(_ database: LevelDB, owner: NodeID) throws {
-        var isEmpty = true
-        do {
-            try database.scan(from: ByteBuffer()) { _, _ in
-                isEmpty = false
-                return .end
-            }
-        } catch { throw StorageFailure("a scan of the store failed: \(error)") }
-        guard isEmpty else { throw StoreOpenError.ownerMissing }
-        try self.note(owner, in: database, isNew: true)
-    }
-
-    private static func note(_ owner: NodeID, in database: LevelDB, isNew: Bool = false) throws {
-        var batch = try WriteBatch()
-        // The expiry index of an empty store is complete.
-        if isNew { batch.put(NodeRecord.endings.key, NodeRecord.endings.value(ByteBuffer())) }
-        batch.put(NodeRecord.owner.key, NodeRecord.owner.value(ByteBuffer(integer: owner.rawValue)))
-        try database.write(batch, isSynced: true)
     }
 }

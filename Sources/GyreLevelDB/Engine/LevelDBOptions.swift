@@ -87,6 +87,15 @@ package struct LevelDBOptions: Sendable {
     /// The maximum total size of the keys and values of all hints. Further hints are refused.
     package var hintBytesMax: UInt64 = 1 << 30
 
+    /// Whether changes are logged for the Merkle trees. The owner must then take checkpoints, which trim the log.
+    package var logsTreeChanges = false
+    /// Whether damaged tables are salvaged when the data directory is opened.
+    package var repairsItself = true
+    /// Whether closing the store empties its log, so that the loss of that file loses nothing.
+    package var flushesAtClose = false
+    /// Called after each step of a salvage, for tests.
+    package var onSalvageStep: @Sendable (SalvageStep) -> Void = { _ in }
+
     /// The effective preallocation step. Preallocation gains nothing if syncs are rare.
     var logStep: Int { self.durability == .always ? self.logStepBytes : 0 }
 

@@ -9,6 +9,8 @@ struct ListingLimits {
     var recordBytesMax = Int.max
     /// The maximum total size of all runs.
     var runBytesMax = Int.max
+    /// The page ends once this has been used up by the records that were read (`ObjectRange.readBytesMax`).
+    var readBytesLeft = Int.max
     /// Objects whose runs have just been verified. A listing of digests does not read them again.
     var verified: Set<ObjectName> = []
 }
@@ -33,6 +35,8 @@ extension LevelDBEngine {
         guard let first = range.runs.first else { return .listed(ObjectPage()) }
         let start = range.after.map { StorageKey.bytes(of: $0) } ?? StorageKey.lowerBound(of: first.lowerBound)
         var rest = range.runs[...]
+        var limits = limits
+        limits.readBytesLeft = range.readBytesMax
         return try self.page(
             from: start, range.countMax, range.bytesMax, range.shape, limits, range.overBefore, onRecord
         ) {
@@ -96,7 +100,9 @@ extension LevelDBEngine {
                 return .next
             case .entry(let found): name = found
             }
-            guard page.hasRoom(bytes, countMax, bytesMax), ObjectPage.mayLook(looked, countMax) else {
+            guard page.hasRoom(bytes, countMax, bytesMax), ObjectPage.mayLook(looked, countMax),
+                limits.readBytesLeft > 0
+            else {
                 page.next = name
                 return .end
             }
@@ -130,10 +136,15 @@ extension LevelDBEngine {
     private func listed(
         _ value: ByteBuffer, of name: ObjectName, at key: ByteBuffer, _ shape: ListShape, _ limits: inout ListingLimits
     ) throws(StorageFailure) -> StoredRecord? {
+        if shape == .unverifiedHeads, let place = ValuePlace(value), let head = try self.head(at: place) {
+            return .present(head)
+        }
         guard ValuePlace.recordBytes(of: value) <= limits.recordBytesMax else { return nil }
+        limits.readBytesLeft -= ValuePlace.recordBytes(of: value)
         let stored = try self.record(value, of: name, at: key)
-        guard shape != .heads else { return stored }
+        guard !shape.isOfHeads else { return stored }
         let runBytes = stored.runBytes(for: .record)
+        limits.readBytesLeft -= runBytes
         if runBytes == 0 || shape == .digests && limits.verified.contains(name) { return stored }
         guard runBytes <= limits.runBytesMax else { return nil }
         limits.runBytesMax -= runBytes

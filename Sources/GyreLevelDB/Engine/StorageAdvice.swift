@@ -7,6 +7,11 @@ extension StorageFailure {
         "make sure that all other nodes are up, then move the store directory away and restart the node, "
         + "which gets a new identity and is rebuilt from the other nodes"
 
+    /// Whether a file of the store is damaged, as opposed to inaccessible.
+    package var isCorruption: Bool {
+        self.description.contains("Corruption") || self.description.contains("is corrupt")
+    }
+
     /// The remedy for this failure. Only corruption calls for moving the store away. The cause is matched in the
     /// message, because LevelDB reports errors only as text.
     package var advice: String {

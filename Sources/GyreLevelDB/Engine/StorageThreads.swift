@@ -45,6 +45,8 @@ package final class StorageThreads: Sendable {
     private let longWriteEnded = DispatchSemaphore(value: 0)
     /// This mailbox stays empty. Closing it stops the `gyre-space` thread.
     private let space = Mailbox()
+    /// Like `space`, for the `gyre-watch` thread.
+    private let watch = Mailbox()
     private let inFlight = Atomic<Int>(0)
     private let hasFailed = Atomic<Bool>(false)
     private let threads = Mutex<[pthread_t]>([])
@@ -52,6 +54,7 @@ package final class StorageThreads: Sendable {
     /// Receives the replies to updates before they are synced, if `LevelDBOptions.sendsEarly` is set.
     private let onStaged: @Sendable ([StorageReply]) -> Void
     private let onFailure: @Sendable (StorageFailure) -> Void
+    private let onAlarm: @Sendable (StoreAlarm) -> Void
 
     /// Replies to reads are delivered after this many reads or bytes, so that the first need not wait for the last.
     private static let readsPerCallMax = 16
@@ -71,6 +74,7 @@ package final class StorageThreads: Sendable {
     package init(
         _ engine: LevelDBEngine, mayRead: @escaping @Sendable (Int) -> Bool = { _ in true },
         onStaged: @escaping @Sendable ([StorageReply]) -> Void = { _ in },
+        onAlarm: @escaping @Sendable (StoreAlarm) -> Void = { _ in },
         onReplies: @escaping @Sendable ([StorageReply]) -> Void,
         onFailure: @escaping @Sendable (StorageFailure) -> Void
     ) throws(StorageFailure) {
@@ -78,11 +82,12 @@ package final class StorageThreads: Sendable {
         self.mayRead = mayRead
         (self.onStaged, self.onReplies) = (onStaged, onReplies)
         self.onFailure = onFailure
+        self.onAlarm = onAlarm
         let bodies: [(String, @Sendable () -> Void)] = [
             ("gyre-writer", self.serveWrites), ("gyre-large", self.prepareWrites), ("gyre-reader", self.serveReads),
             ("gyre-long-write", self.prepareLongWrites), ("gyre-long-read", { self.serve(self.longReads) }),
             ("gyre-views", { self.serve(self.viewReads) }),
-            ("gyre-space", self.keepSpace),
+            ("gyre-watch", self.watchFiles), ("gyre-space", self.keepSpace),
         ]
         for (name, body) in bodies {
             let thread = try Self.start(name, body)
@@ -123,6 +128,7 @@ package final class StorageThreads: Sendable {
         self.writes.close()
         self.reads.close()
         self.space.close()
+        self.watch.close()
         let threads = self.threads.withLock { threads in
             defer { threads = [] }
             return threads
@@ -133,6 +139,8 @@ package final class StorageThreads: Sendable {
             if place == threads.count - 1 { self.engine.database.setTablesBehind(true) }
             pthread_join(thread, nil)
         }
+        guard !threads.isEmpty, !self.hasFailed.load(ordering: .relaxed) else { return }
+        if self.engine.options.flushesAtClose || self.engine.database.hasLostLog { self.engine.emptyLog() }
     }
 
     // MARK: - On the writer's thread
@@ -425,6 +433,19 @@ package final class StorageThreads: Sendable {
         }
     }
 
+    // MARK: - On the thread that watches the files
+
+    private func watchFiles() {
+        var watch = StoreWatch(self.engine)
+        var none: [StorageRequest] = []
+        do throws(StorageFailure) {
+            repeat {
+                for alarm in try watch.check() { self.onAlarm(alarm) }
+            } while self.watch.take(into: &none, until: Mailbox.clock + StoreWatch.interval) == .deadline
+                && !self.hasFailed.load(ordering: .relaxed)
+        } catch { self.fail(error) }
+    }
+
     // MARK: - On any thread
 
     private func answer(_ replies: [StorageReply]) {
@@ -437,6 +458,7 @@ package final class StorageThreads: Sendable {
     private func fail(_ failure: StorageFailure) {
         if self.hasFailed.exchange(true, ordering: .acquiringAndReleasing) { return }
         self.writes.close(abandoned: true)
+        self.engine.database.recordDamage()
         self.onFailure(failure)
     }
 

@@ -34,8 +34,10 @@ package struct CommitWriter: ~Copyable {
     var changes: ChangeLog
     var counts: ObjectCounts
     var hints: HintTotals
-    /// Whether the Merkle tree checkpoints are marked as valid.
-    private var hasTrees: Bool
+    var recount: Recount?
+    var treeLog: TreeLog?
+    /// The keys of the stored transaction records.
+    var transactionKeys: Set<ByteBuffer>
     private var ceiling: UInt64
     var keyScratch = ByteBuffer()
     var entryScratch = ByteBuffer()
@@ -81,7 +83,9 @@ package struct CommitWriter: ~Copyable {
         self.ceiling = engine.recovered.counterFloor
         self.hints = engine.counters.hintTotals
         self.changes = ChangeLog(engine.recovered.changes)
-        self.hasTrees = !engine.recovered.trees.isEmpty
+        self.treeLog = engine.treeLog
+        self.recount = engine.recovered.hasEndings ? nil : Recount()
+        self.transactionKeys = Set(engine.recovered.transactions.map(\.key))
     }
 
     /// True when something was written and not yet synced.
@@ -120,6 +124,7 @@ package struct CommitWriter: ~Copyable {
             self.declineOffer()
             if let outcome {
                 self.changes.follow(request, outcome)
+                self.treeLog?.follow(request, outcome)
                 replies.append(StorageReply(tag: request.tag, outcome: outcome))
             } else {
                 guard self.isPostponing else { break }
@@ -129,6 +134,7 @@ package struct CommitWriter: ~Copyable {
             index += 1
         }
         self.endWalk()
+        self.logTreeChanges()
         for (position, value) in self.changes.takeEntries() { self.batch.put(ChangeLog.key(position), value) }
         if self.changes.extent != logBefore { self.put(.changes, self.changes.extent.body) }
         if self.counts != countsBefore { self.put(.counts, self.counts.body) }
@@ -182,6 +188,7 @@ package struct CommitWriter: ~Copyable {
         if let isBehind { database.setTablesBehind(isBehind) }
         for place in self.overlay.keys where place.target == nil { self.engine.cache.forget(place.name) }
         self.engine.cache.endCommit()
+        self.endings.endCommit(self.engine)
         if !self.overlay.isEmpty { self.overlay.removeAll(keepingCapacity: self.overlay.count <= 1_024) }
         // Release the scratch buffer if a huge record has enlarged it.
         if self.entryScratch.capacity > 1 << 20 { self.entryScratch = ByteBuffer() }
@@ -284,9 +291,7 @@ package struct CommitWriter: ~Copyable {
         case .transactions(_, let records):
             self.keep(transactions: records)
             return .kept
-        case .checkpoint(_, let trees):
-            self.keep(trees)
-            return .kept
+        case .checkpoint(_, let request): return self.perform(request)
         case .changes(_, let request): return .changes(self.write(request))
         case .hint(_, let hint): return try self.outcome(of: hint)
         case .remove(_, let objects): return try self.remove(objects)
@@ -296,8 +301,7 @@ package struct CommitWriter: ~Copyable {
             self.ceiling = max(self.ceiling, ceiling)
             return .leased(ceiling: ceiling)
         case .keep(_, let document, let body):
-            self.put(NodeRecord(document), body)
-            self.mustSync = true
+            self.keep(document, body)
             return .kept
         case .figures:
             return .figures(self.engine.figures)
@@ -336,22 +340,11 @@ package struct CommitWriter: ~Copyable {
         }
     }
 
-    /// Adds the Merkle tree checkpoints to the batch, together with the marker that declares them valid.
-    private mutating func keep(_ trees: [ByteBuffer]) {
-        for (number, tree) in trees.enumerated() {
-            let key = StorageKey.checkpoint(UInt32(number))
-            self.batch.put(key, tree)
-            self.batchBytes += tree.readableBytes
-        }
-        self.put(.checkpoint, ByteBuffer(integer: UInt32(trees.count)))
-        self.hasTrees = true
-    }
-
-    /// Deletes the checkpoint marker, in the same batch as the change that makes the checkpoints stale.
-    mutating func forgetTrees() {
-        guard self.hasTrees else { return }
-        self.batch.delete(NodeRecord.checkpoint.key)
-        self.hasTrees = false
+    mutating func keep(_ document: StorageRequest.Document, _ body: ByteBuffer) {
+        if document == .endings, let counts = self.recount.take()?.result { self.counts = counts }
+        self.put(NodeRecord(document), body)
+        self.batchBytes += body.readableBytes
+        self.mustSync = true
     }
 
     /// The size that the hint at `place` contributes to the backlog, or nil if there is no hint.
@@ -363,7 +356,7 @@ package struct CommitWriter: ~Copyable {
         }
     }
 
-    private mutating func put(_ record: NodeRecord, _ body: ByteBuffer) {
+    mutating func put(_ record: NodeRecord, _ body: ByteBuffer) {
         self.batch.put(record.key, record.value(body))
     }
 }

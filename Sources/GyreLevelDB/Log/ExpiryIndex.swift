@@ -18,10 +18,11 @@ struct ExpiryIndex {
         let digest: RecordDigest?
     }
 
+    typealias Entries = (found: [Entry], behind: EndingPlace?)
+
     private var key = ByteBuffer()
-    /// A lower bound on the expiry times in the index, at which scans for expired objects begin. Without it, LevelDB
-    /// would step over each deleted entry at the front of the index that has not been compacted yet.
-    private(set) var firstExpiry = Ending.firstExpiry
+    /// The earliest expiry that the current commit adds.
+    private var earliestAdded: Ending?
 
     /// Whether replacing `stored` with `record` can change the index. Live objects without an expiry have no entry, so
     /// a typical put needs only this check.
@@ -47,7 +48,7 @@ struct ExpiryIndex {
 
     /// Adds the entry for `name` and `ending`.
     mutating func put(_ name: ObjectName, _ ending: Ending, _ digest: RecordDigest, in batch: inout WriteBatch) {
-        if ending != .deleted { self.firstExpiry = min(self.firstExpiry, ending) }
+        if ending != .deleted { self.earliestAdded = min(self.earliestAdded ?? ending, ending) }
         self.setKey(name, ending)
         let keyBytes = self.key.readableBytes
         self.key.writeInteger(digest.rawValue)
@@ -60,15 +61,25 @@ struct ExpiryIndex {
         batch.delete(self.key)
     }
 
+    /// Call this once the current commit is in LevelDB, where the next scan will see it.
+    mutating func endCommit(_ engine: LevelDBEngine) {
+        if let added = self.earliestAdded.take() {
+            engine.counters.firstExpiry.min(added.rawValue, ordering: .releasing)
+        }
+    }
+
     /// Returns the first entries of `range`, plus one if more exist. If the scan reaches the end of the range, `behind`
     /// is the first position after it. Returns nil if the scan encounters corruption.
-    mutating func entries(_ range: EndingRange, of engine: LevelDBEngine) throws(StorageFailure) -> (
-        found: [Entry], behind: EndingPlace?
-    )? {
+    /// Any one thread at a time may call this.
+    static func entries(_ range: EndingRange, of engine: LevelDBEngine) throws(StorageFailure) -> Entries? {
+        var firstExpiry = Ending.firstExpiry
+        if case .expired(from: nil, _, _) = range {
+            firstExpiry = Ending(rawValue: engine.counters.firstExpiry.exchange(.max, ordering: .acquiring))
+        }
         var found: [Entry] = []
         var behind: EndingPlace?
         var first: Ending?
-        let isIntact = try engine.scan(from: self.start(of: range)) { key, value in
+        let isIntact = try engine.scan(from: self.start(of: range, firstExpiry: firstExpiry)) { key, value in
             guard key.first == StorageTable.endings.rawValue else { return .end }
             // Only a corrupt key fails to decode, and it carries no usable information.
             guard let (ending, name) = try? StorageKey.ending(from: ByteBuffer(bytes: key)) else { return .next }
@@ -84,9 +95,11 @@ struct ExpiryIndex {
             found.append(Entry(name: name, ending: ending, digest: digest.map { RecordDigest(rawValue: $0) }))
             return found.count <= range.countMax ? .next : .end
         }
-        guard isIntact else { return nil }
-        if case .expired(from: nil, _, _) = range { self.firstExpiry = first ?? Ending(rawValue: .max) }
-        return (found, behind)
+        if case .expired(from: nil, _, _) = range {
+            engine.counters.firstExpiry.min(
+                isIntact ? first?.rawValue ?? .max : firstExpiry.rawValue, ordering: .relaxed)
+        }
+        return isIntact ? (found, behind) : nil
     }
 
     /// Whether there is an entry for this object and ending.
@@ -96,14 +109,14 @@ struct ExpiryIndex {
         return true
     }
 
-    private func start(of range: EndingRange) -> ByteBuffer {
+    private static func start(of range: EndingRange, firstExpiry: Ending) -> ByteBuffer {
         switch range {
         case .expired(let place?, _, _), .passed(let place, _, _):
             guard let name = place.name else { return StorageKey.lowerBound(of: place.ending) }
             var writer = ByteWriter()
             StorageKey.writeEnding(place.ending, name, into: &writer)
             return writer.finish()
-        case .expired: return StorageKey.lowerBound(of: self.firstExpiry)
+        case .expired: return StorageKey.lowerBound(of: firstExpiry)
         case .tombstones(let token, let after, _):
             guard let after, after.token >= token else { return StorageKey.lowerBound(of: .deleted, from: token) }
             var writer = ByteWriter()
@@ -125,12 +138,19 @@ extension CommitWriter {
     /// listed delete. Each entry is checked against its record, and stale entries are removed and not listed.
     ///
     /// `EndingRange.passed` is only for counting. It skips the sync, and also the check unless corruption was seen.
-    mutating func list(_ range: EndingRange) throws(StorageFailure) -> StorageOutcome {
-        var isOfIndex = false
-        if case .passed = range { isOfIndex = true } else { try self.sync() }
-        guard let (entries, behind) = try self.endings.entries(range, of: self.engine) else {
-            return .refused(.corrupt)
+    mutating func list(_ range: EndingRange) throws(StorageFailure) -> StorageOutcome? {
+        let isOfIndex = if case .passed = range { true } else { false }
+        let scanned: ExpiryIndex.Entries?
+        if case .endings(let prepared)? = self.longWrite {
+            scanned = prepared
+        } else if !isOfIndex, self.shortBytesMax < .max {
+            // LevelDB steps over every removed entry that it has not compacted yet, which can take a second.
+            return self.postpone()
+        } else {
+            scanned = try ExpiryIndex.entries(range, of: self.engine)
         }
+        if !isOfIndex { try self.sync() }
+        guard let (entries, behind) = scanned else { return .refused(.corrupt) }
         if range.isOfTombstones { self.mayWalk = true }
         var page = ObjectPage()
         if isOfIndex { page.nextEnding = behind }
@@ -177,7 +197,8 @@ extension CommitWriter {
             ending.append(ExpiryIndex.Entry(name: name, ending: when, digest: record.digest))
         }
         guard let outcome else { return self.postpone() }
-        guard case .listed = outcome else { return outcome }
+        guard case .listed(let page) = outcome else { return outcome }
+        self.recount?.onListed(range, page)
         for entry in ending {
             guard let digest = entry.digest, try !self.endings.has(entry, in: self.engine) else { continue }
             self.endings.put(entry.name, entry.ending, digest, in: &self.batch)

@@ -96,8 +96,7 @@ enum LogTail {
         switch bytes.withUnsafeBytes({ self.verdict(on: $0) }) {
         case .ends(let position): end = position
         case .damaged(let position):
-            // LevelDB reports corruption itself, but silently skips a record whose length and type are zero.
-            guard bytes.dropFirst(position + 4).starts(with: [0, 0, 0]) else { return 0 }
+            // LevelDB would silently skip a record whose length is zero or reaches beyond the end of the file.
             throw FileError("recover", path, because: "the log is corrupt: synced writes at byte \(position) are lost")
         }
         guard end < count else { return 0 }
@@ -110,6 +109,32 @@ enum LogTail {
     /// The length of the log without its torn write. For a corrupt log, this is the full length.
     static func end(of log: UnsafeRawBufferPointer) -> Int {
         if case .ends(let position) = self.verdict(on: log) { position } else { log.count }
+    }
+
+    /// The contents of the complete writes of a log that is not preallocated, such as the manifest. Returns nil if
+    /// anything but an incomplete last record follows them.
+    static func writes(in log: UnsafeRawBufferPointer) -> [[UInt8]]? {
+        var writes: [[UInt8]] = []
+        var current: [UInt8] = []
+        var position = 0
+        while position < log.count {
+            let left = self.blockBytes - position % self.blockBytes
+            if left < self.headBytes {
+                position += left
+                continue
+            }
+            guard let record = self.record(at: position, in: log) else { break }
+            if record.kind.begins { current = [] }
+            current += log[record.start..<record.end]
+            if record.kind == .full || record.kind == .last { writes.append(current) }
+            position = record.end
+        }
+        guard position + self.headBytes <= log.count, log[position...].contains(where: { $0 != 0 }) else {
+            return writes
+        }
+        let length = Int(log[position + 4]) | Int(log[position + 5]) << 8
+        let isFollowed = (position + 1..<log.count).contains { self.record(at: $0, in: log) != nil }
+        return position + self.headBytes + length > log.count && !isFollowed ? writes : nil
     }
 
     private static func verdict(on log: UnsafeRawBufferPointer) -> Verdict {

@@ -4,14 +4,11 @@ import NIOCore
 /// Writes the batches of the `CommitWriter` to LevelDB, and remembers how much of the log is not synced.
 struct LogWriter {
     private let database: LevelDB
-    /// Whether a write that follows an unsynced one begins with an `UnsyncedMarker`.
-    private let marksWrites: Bool
     /// The number of changes that were written since the last sync, including markers.
     private var unsyncedChanges: UInt64 = 0
 
     init(_ engine: LevelDBEngine) {
         self.database = engine.database
-        self.marksWrites = engine.options.durability == .always
     }
 
     /// Whether a power failure could still undo a write.
@@ -20,7 +17,7 @@ struct LogWriter {
     /// Writes the whole batch or nothing. With `isSynced`, it and all earlier writes are durable afterward.
     mutating func write(_ batch: borrowing WriteBatch, isSynced: Bool) throws(StorageFailure) {
         var changes = UInt64(batch.count)
-        if self.marksWrites, self.hasUnsynced {
+        if self.hasUnsynced {
             var marked = try WriteBatch()
             marked.put(UnsyncedMarker.key, UnsyncedMarker.value(changes: self.unsyncedChanges))
             marked.append(batch)

@@ -82,7 +82,7 @@ extension CommitWriter {
             if ExpiryIndex.concerns(current, record) {
                 self.endings.replace(place.name, current, with: record, in: &self.batch)
             }
-            self.forgetTrees()
+            self.recount?.onChange(of: place.name, current, to: record)
         }
         try self.release(place, current)
         if isLarge { try self.putApart(record, at: place) }
@@ -184,7 +184,8 @@ extension CommitWriter {
         self.counts.remove(current)
         try self.release(place, current)
         self.endings.replace(name, current, with: nil, in: &self.batch)
-        self.forgetTrees()
+        self.recount?.onChange(of: name, current, to: nil)
+        self.treeLog?.noteRemoval(of: name, current)
         place.setKey(&self.keyScratch)
         self.batch.delete(self.keyScratch)
         self.overlay[place] = .some(nil)

@@ -4,7 +4,13 @@ import NIOCore
 extension CommitWriter {
     /// Adds transaction records to the batch. A nil value removes the record.
     mutating func keep(transactions records: [(key: ByteBuffer, value: ByteBuffer?)]) {
+        let countBefore = self.transactionKeys.count
+        defer {
+            let count = self.transactionKeys.count
+            if count != countBefore { self.put(.transactionCount, ByteBuffer(integer: UInt64(count))) }
+        }
         for (key, value) in records {
+            if value == nil { self.transactionKeys.remove(key) } else { self.transactionKeys.insert(key) }
             let key = StorageKey.transaction(key)
             guard let value else {
                 self.batch.delete(key)

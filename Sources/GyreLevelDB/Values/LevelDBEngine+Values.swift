@@ -56,14 +56,24 @@ extension LevelDBEngine {
     func head(of name: ObjectName, _ depth: ReadDepth, scratch: inout ByteBuffer) throws(StorageFailure)
         -> StorageOutcome?
     {
-        guard let place = try self.valuePlace(of: RecordPlace(name), &scratch),
-            var bytes = try self.values.readBeginning(place, count: Int(ValueFile.blockBytes)),
+        guard let place = try self.valuePlace(of: RecordPlace(name), &scratch), let head = try self.head(at: place)
+        else {
+            return nil
+        }
+        return depth == .head ? .record(head.body, head.digest) : .digest(head.digest)
+    }
+
+    /// The record at `place` without its value, read from its first block. The digest is not verified. Returns nil if the
+    /// record has to be read whole.
+    func head(at place: ValuePlace) throws(StorageFailure) -> ObjectRecord? {
+        guard var bytes = try self.values.readBeginning(place, count: Int(ValueFile.blockBytes)),
             bytes.readInteger(as: UInt8.self) == RecordFormat.version, let hash = bytes.readInteger(as: UInt64.self),
             let head = Siblings.head(
-                ofRecordBeginningWith: bytes, recordBytes: Int(place.length) - RecordFormat.headBytes)
+                ofRecordBeginningWith: bytes, recordBytes: Int(place.length) - RecordFormat.headBytes),
+            let summary = try? Siblings.peek(head)
         else { return nil }
-        let digest = RecordDigest(rawValue: hash)
-        return depth == .head ? .record(head, digest) : .digest(digest)
+        return ObjectRecord(
+            body: head, digest: RecordDigest(rawValue: hash), versionCount: 1, hasExpiry: summary.hasExpiry)
     }
 
     /// The location of the record at `place` in a value file, or nil if it has none. `scratch` is reused for the

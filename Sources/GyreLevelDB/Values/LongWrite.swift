@@ -27,6 +27,8 @@ enum LongWrite: Sendable {
     case removal([ObjectName: [ObsoleteRun]])
     /// The objects in the range of a listing that were found intact, including their runs.
     case listing(verified: Set<ObjectName>)
+    /// The entries of the expiry index that a query selects; nil if the scan met damage.
+    case endings(ExpiryIndex.Entries?)
 }
 
 /// Reads, merges, writes and syncs for postponed requests, one at a time. Confined to its thread.
@@ -44,6 +46,7 @@ struct LongWritePreparer: ~Copyable {
     mutating func prepare(_ request: StorageRequest) throws(StorageFailure) -> LongWrite {
         switch request {
         case .remove(_, let objects): return .removal(try self.runs(of: objects.map(\.name)))
+        case .endings(_, let range): return .endings(try ExpiryIndex.entries(range, of: self.engine))
         case .list(_, let range):
             var verified: Set<ObjectName> = []
             _ = try self.engine.list(range) { name, _ in verified.insert(name) }

@@ -85,6 +85,8 @@ final class ValueFiles: Sendable {
         /// The number of the file that each author has borrowed.
         var lent: [Author: UInt64] = [:]
         var garbage: [UInt64: Garbage] = [:]
+        /// The files that were deleted or truncated, and must not receive further records.
+        var retired: Set<UInt64> = []
         /// The number of the last file that each `Pin` protects.
         var pins: [ObjectIdentifier: UInt64] = [:]
 
@@ -116,10 +118,21 @@ final class ValueFiles: Sendable {
     /// Whether the store has any value files, or has had one since it was opened.
     var isUsed: Bool { self.state.withLock { $0.last > 0 } }
 
+    /// The number of the latest file.
+    var last: UInt64 { self.state.withLock { $0.last } }
+
+    /// Makes sure that no further record is written to the file with this number, which is missing or truncated.
+    func retire(_ number: UInt64) {
+        self.state.withLock { state in
+            state.retired.insert(number)
+            state.last = max(state.last, number)
+        }
+    }
+
     /// Makes calls fail instead of waiting for disk space, so that the store can be closed.
     func stopWaiting() { self.waits.store(false, ordering: .relaxed) }
 
-    private func name(_ number: UInt64) -> String { "\(self.path)/\(Self.prefix)\(number)" }
+    func name(_ number: UInt64) -> String { "\(self.path)/\(Self.prefix)\(number)" }
 
     /// Makes a system call, and retries it after an interruption or a lack of disk space or file descriptors.
     private func call(_ body: () -> Int) -> Int {
@@ -146,7 +159,9 @@ final class ValueFiles: Sendable {
     func lend(to author: Author) throws(StorageFailure) -> ValueFile {
         let (idle, next) = self.state.withLock { state -> (ValueFile?, UInt64) in
             let idle = state.idle.removeValue(forKey: author)
-            let next = idle.flatMap { $0.end < Self.fileBytesMost ? $0.number : nil } ?? state.last + 1
+            let next =
+                idle.flatMap { $0.end < Self.fileBytesMost && !state.retired.contains($0.number) ? $0.number : nil }
+                ?? state.last + 1
             state.last = max(state.last, next)
             state.lent[author] = next
             return (idle, next)

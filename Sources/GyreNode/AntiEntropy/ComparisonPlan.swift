@@ -15,6 +15,8 @@ enum ExchangePurpose: Hashable {
     case openFloor(plan: UInt64)
     /// This node has lost its disk and is rebuilding it.
     case rebuild
+    /// This node has lost records of the partition, and fetches the leaves that contained them (`Gaps`).
+    case gap
     /// A ring change assigns partitions to this node. The plan number is included because each new plan needs its own
     /// comparisons.
     case ringChange(plan: UInt64)
@@ -31,7 +33,7 @@ enum ExchangePurpose: Hashable {
     var isVital: Bool {
         switch self {
         case .rebuild, .ringChange, .strictSwitch, .openFloor: true
-        case .round, .repair, .missedWrites, .handover, .region: false
+        case .round, .repair, .missedWrites, .handover, .region, .gap: false
         }
     }
 
@@ -41,7 +43,7 @@ enum ExchangePurpose: Hashable {
     var needsFullDelivery: Bool {
         switch self {
         case .repair, .missedWrites, .strictSwitch: true
-        case .round, .rebuild, .ringChange, .handover, .region, .openFloor: false
+        case .round, .rebuild, .ringChange, .handover, .region, .openFloor, .gap: false
         }
     }
 

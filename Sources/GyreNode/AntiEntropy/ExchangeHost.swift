@@ -20,6 +20,8 @@ protocol ExchangeHost: NodeContext, ~Copyable {
     var forest: MerkleForest { get }
 
     func isTreeDamaged(_ partition: Int) -> Bool
+    /// Whether the store may have lost records of the partition, or cannot read them.
+    func hasGap(in partition: Int) -> Bool
     /// Schedules a Merkle leaf to be rebuilt from the store.
     mutating func suspect(_ leaf: LeafID)
 

@@ -44,6 +44,8 @@ package struct ExchangeOptions: Sendable {
 
     /// The number of records to read in the first batch, before their typical size is known.
     static let firstReads = 16
+    /// A page of digests ends after records of this total size, because the disk reads and verifies each of them.
+    static let listedBytesMax = 4 << 20
     /// In a rebuild or ring change, the first exchange of a partition copies all its objects. If more than this many
     /// local Merkle leaves already have objects, it compares the partition instead, which then costs less than copying.
     static let firstFetchLeavesMax = MerkleShape.leavesPerPartition / 4

@@ -44,6 +44,9 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     func isInFlight(_ tag: UInt64) -> Bool { self.led.index(of: tag) != nil || self.served.index(of: tag) != nil }
 
+    /// Whether the exchange with this tag fetches the records of a gap.
+    func fillsGap(_ tag: UInt64) -> Bool { self.led.index(of: tag).map { self.led[$0].purpose == .gap } ?? false }
+
     /// Calls `body` with each exchange that this node leads. It must not begin or end an exchange.
     func visit(_ body: (borrowing ExchangeOperation) -> Void) { self.led.visit(body) }
 
@@ -70,9 +73,23 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     // MARK: - Leading an exchange
 
-    /// Begins an exchange. Returns false if the local tree of the partition is not built yet.
+    /// Begins an exchange that fetches the records of some leaves. Returns false if the local tree is not built yet.
+    func beginFetch(_ leaves: LeafSet, of partition: Int, from peer: NodeID, _ host: inout Host) -> Bool {
+        guard host.forest.isReady(partition) else { return false }
+        let machine = ExchangeMachine(shape: host.forest.shape, partition: partition)
+        let index = self.led.place(
+            ExchangeOperation(
+                peer: peer, partition: partition, purpose: .gap, machine: machine, began: host.now.instant,
+                deadline: host.now.instant.advanced(by: host.options.exchange.timeout)))
+        self.led[index].isFetchOnly = true
+        let step = self.led[index].machine.start(leaves: leaves)
+        self.follow(index, step, &host)
+        return true
+    }
+
+    /// Begins an exchange. Returns false if the local tree of the partition is not built yet, or if it has a gap.
     func begin(_ partition: Int, with peer: NodeID, for purpose: ExchangePurpose, _ host: inout Host) -> Bool {
-        guard let root = host.forest.root(of: partition) else { return false }
+        guard let root = host.forest.root(of: partition), !host.hasGap(in: partition) else { return false }
         // Only an exchange that needs all of the peer's records may copy the partition instead of comparing it.
         var copyLeavesMax: Int?
         if !purpose.isHandover, !purpose.closesFloor, purpose.region == nil, !(purpose.repair?.isDry ?? false),
@@ -190,6 +207,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             var range = ObjectRange(first: own.tokens.lowerBound, last: own.tokens.upperBound)
             range.after = own.after
             range.countMax = self.led[index].machine.pageMax
+            range.readBytesMax = ExchangeOptions.listedBytesMax
             host.store(.list(tag, range))
         }
         if let peer {
@@ -459,7 +477,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     /// Notes that a differing record could not be read, so that a repair does not count this comparison as done.
     private func noteUnreadableRecord(_ exchange: Int) {
-        if self.led[exchange].purpose.repair != nil { self.led[exchange].hasLeftOut = true }
+        let purpose = self.led[exchange].purpose
+        if purpose.repair != nil || purpose == .gap { self.led[exchange].hasLeftOut = true }
     }
 
     // MARK: - Ending an exchange
@@ -567,7 +586,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         let forest = host.forest
         switch question {
         case .root(let root), .gatedRoot(let root):
-            switch forest.answer(root: root, of: partition) {
+            // The asker would conclude from a successful comparison that it has every record that this node had.
+            switch host.hasGap(in: partition) ? .notReady : forest.answer(root: root, of: partition) {
             case .same: self.reply(to: asker, .same, &host)
             case .inners(let words): self.reply(to: asker, .inners(words), &host)
             case .notReady:
@@ -606,6 +626,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             var range = ObjectRange(first: first, last: last)
             range.after = after
             range.countMax = ExchangeMachine.pageMaxDefault
+            range.readBytesMax = ExchangeOptions.listedBytesMax
             if case .objects = question {
                 range.shape = .records
                 range.bytesMax = host.options.exchange.batchBytesMax

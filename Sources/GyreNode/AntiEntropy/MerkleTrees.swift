@@ -7,15 +7,14 @@ import NIOCore
 protocol TreeHost: NodeContext, ~Copyable {
     /// Where a scan should continue in order to complete the key counts; nil if they are complete.
     func nextUncountedLeaf(skipping damaged: Set<Int>) -> LeafID?
-    /// Updates the key counts with the objects that a scan has found.
-    mutating func countKeys(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, treeWasWrong: Bool)
-    mutating func noteDamagedStore()
+    /// Reports the objects that a scan has found, and the leaves whose sums were wrong.
+    mutating func noteScanned(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, corrected: LeafSet)
     mutating func beginHeal(_ name: ObjectName)
 }
 
 /// The Merkle trees of a node's store (docs/internals/repair.md#merkle-trees).
 ///
-/// The trees follow every change. One scan runs at a time. It rebuilds a tree after a crash, corrects a leaf, or
+/// The trees follow every change. One scan runs at a time. It builds a missing tree, corrects leaves, or
 /// belongs to the scrub, which periodically verifies the whole store.
 final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private(set) var forest: MerkleForest
@@ -33,12 +32,16 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private var scrubbed = LeafID(partition: 0, leaf: 0)
     /// Whether the disk's expiry index is incomplete. The scrub completes it, and runs at full speed until then.
     private var lacksEndings = false
-    /// The maximum number of objects in the next scan.
-    private var countMax: Int
+    /// When the scrub's position is next stored.
+    private var storeScrubAt = Instant.start
+    /// The factor by which the next scan exceeds the usual limits.
+    private var scanFactor = 1
     /// All partitions before this one are built or damaged.
     private var buildCursor = 0
-    /// The leaves that must be rebuilt.
-    private var suspects: [LeafID] = []
+    /// The leaves whose sums may be wrong, by partition. They are scanned first.
+    private var unreliable: [Int: LeafSet] = [:]
+    /// The partitions in `unreliable` that may have lost records.
+    private var surveyed: Set<Int> = []
     /// The partitions in which a scan has met damage. They are not scanned again until the node restarts.
     private var damaged: Set<Int> = []
 
@@ -46,7 +49,6 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         self.options = options
         self.forest = MerkleForest(shape: shape, salt: salt)
         self.buckets = BucketLeaves(shape: shape)
-        self.countMax = options.scanCountMax
     }
 
     // MARK: - Queries
@@ -62,11 +64,19 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         LeafID(partition: self.shape.partition(of: token), leaf: self.shape.leaf(of: token))
     }
 
+    /// Whether a leaf waits to be corrected.
+    var hasUnreliableLeaves: Bool { !self.unreliable.isEmpty }
+
+    /// Whether leaves that may have lost records wait to be scanned.
+    var isSurveying: Bool { !self.surveyed.isEmpty }
+
+    func unreliableLeaves(of partition: Int) -> LeafSet {
+        self.isDamaged(partition) ? .all : self.unreliable[partition] ?? LeafSet()
+    }
+
     func checkInvariants() throws(InvariantViolation) {
-        try require(self.suspects.count <= self.options.suspectsMax, "too many leaves wait to be rebuilt")
-        try require(self.countMax >= self.options.scanCountMax, "a scan is limited to less than a page")
-        guard !self.damaged.isEmpty else { return }
-        try require(!self.suspects.contains { self.isDamaged($0.partition) }, "a damaged partition waits for a scan")
+        try require(self.surveyed.allSatisfy { self.unreliable[$0] != nil }, "a partition is surveyed for no leaf")
+        try require(self.damaged.allSatisfy { self.unreliable[$0] == nil }, "a damaged partition waits for a scan")
     }
 
     // MARK: - Changes
@@ -99,21 +109,29 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     // MARK: - Checkpoints
 
-    /// Loads the trees that were saved at a clean shutdown. Scans rebuild those that are missing or unreadable.
+    /// Loads the last checkpoint. Scans rebuild the trees that are missing or unreadable.
     func recover(_ recovered: RecoveredState, _ host: inout Host) {
         self.lacksEndings = !recovered.hasEndings
-        if !recovered.holdsObjects {
+        if !self.lacksEndings, let position = recovered.scrub?.peekInteger(as: UInt32.self) {
+            let (partition, leaf) = Int(position).quotientAndRemainder(dividingBy: MerkleShape.leavesPerPartition)
+            self.scrubbed = LeafID(partition: partition % self.shape.partitionCount, leaf: leaf)
+        }
+        self.storeScrubAt = host.now.instant.advanced(by: TreeOptions.scrubStoreInterval)
+        if !recovered.holdsObjects && !recovered.gaps.hasGaps || recovered.trees.beginsEmpty {
             self.buckets.markEmpty()
             return self.forest.markEmpty()
         }
-        for checkpoint in recovered.trees {
+        for checkpoint in recovered.trees.checkpoints {
             if (try? self.forest.readCheckpoint(checkpoint)) == nil { host.counters.checkpointsRefused += 1 }
         }
         if let document = recovered.bucketLeaves { try? self.buckets.read(document) { self.root(of: $0) } }
     }
 
-    /// The checkpoints of the complete trees. They are valid only if nothing is written afterward.
-    var checkpoints: [ByteBuffer] { (0..<self.shape.partitionCount).compactMap { self.forest.checkpoint(of: $0) } }
+    /// Discards all trees, so that scans build them again.
+    func discard() {
+        self.forest = MerkleForest(shape: self.shape, salt: self.forest.salt)
+        self.buckets = BucketLeaves(shape: self.shape)
+    }
 
     // MARK: - Scans
 
@@ -138,8 +156,9 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         self.scan = scan
         let tokens = self.forest.shape.tokens(of: scan.partition, leaves: scan.leaves)
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
-        range.countMax = self.countMax
+        range.countMax = self.options.scanCountMax * self.scanFactor
         range.bytesMax = .max
+        range.readBytesMax = self.options.scanBytesMax * self.scanFactor
         range.isOrdered = true
         let tag = host.diskTag(.treeScan)
         host.store(.list(tag, range))
@@ -148,21 +167,15 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     func onScanned(_ outcome: StorageOutcome, _ host: inout Host) {
         guard let scan = self.scan else { return }
         self.scan = nil
-        guard case .listed(let page) = outcome else {
-            host.noteDamagedStore()
-            return self.markDamaged(scan.partition)
-        }
+        guard case .listed(let page) = outcome else { return self.markDamaged(scan.partition) }
         let shape = self.forest.shape
-        var leaves = scan.leaves
-        if !page.isComplete, let last = page.entries.last {
-            // The last leaf may continue beyond the page, so it is left to the next scan.
-            leaves = leaves.lowerBound..<shape.leaf(of: last.name.token)
-        }
+        // The leaf of the next object may have begun in this page, so it is left to the next scan.
+        let leaves = page.next.map { scan.leaves.lowerBound..<shape.leaf(of: $0.token) } ?? scan.leaves
         guard !leaves.isEmpty else {
-            self.countMax *= 2
+            self.scanFactor *= 2
             return self.continueScan(&host)
         }
-        self.countMax = self.options.scanCountMax
+        self.scanFactor = 1
         var objects: [ScannedObject] = []
         objects.reserveCapacity(page.entries.count)
         var living: [ObjectName] = []
@@ -174,13 +187,13 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
             }
             if entry.isLive { living.append(entry.name) }
         }
+        let isSurvey = self.surveyed.contains(scan.partition)
         let corrected = self.take(scan, leaves: leaves, objects, living: living, at: host.now.instant)
-        host.counters.leavesCorrected += UInt64(corrected)
-        host.countKeys(page.entries, in: scan.partition, leaves: leaves, treeWasWrong: corrected > 0)
+        if !isSurvey { host.counters.leavesCorrected += UInt64(corrected.count) }
+        host.noteScanned(page.entries, in: scan.partition, leaves: leaves, corrected: corrected)
         host.counters.objectsScanned += UInt64(objects.count)
-        let isScrubbed = scan.purpose == .scrub && self.scrubbed == LeafID(partition: 0, leaf: 0)
-        if isScrubbed, self.lacksEndings { self.noteEndings(&host) }
-        let isAwaited = scan.purpose != .scrub && scan.purpose != .leaf || self.lacksEndings
+        if scan.purpose == .scrub { self.noteScrubbed(&host) }
+        let isAwaited = scan.purpose != .scrub && scan.purpose != .leaf || self.lacksEndings || isSurvey
         if isAwaited, host.now.instant < self.burstUntil {
             return self.continueScan(&host)
         }
@@ -188,10 +201,16 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         self.nextAt = host.now.instant.advanced(by: host.now.instant.since(scan.began))
     }
 
-    /// Records that the expiry index is complete, because this incarnation has scanned every object.
-    private func noteEndings(_ host: inout Host) {
-        self.lacksEndings = false
-        host.store(ByteBuffer(), as: .endings)
+    /// Stores the progress of the scrub. The expiry index is complete once one incarnation has scanned every object.
+    private func noteScrubbed(_ host: inout Host) {
+        if self.lacksEndings, self.scrubbed == LeafID(partition: 0, leaf: 0) {
+            self.lacksEndings = false
+            host.store(ByteBuffer(), as: .endings)
+        }
+        guard !self.lacksEndings, host.now.instant >= self.storeScrubAt else { return }
+        self.storeScrubAt = host.now.instant.advanced(by: TreeOptions.scrubStoreInterval)
+        let position = self.scrubbed.partition * MerkleShape.leavesPerPartition + self.scrubbed.leaf
+        host.store(ByteBuffer(integer: UInt32(position)), as: .scrub)
     }
 
     /// Whether all trees and the index of buckets are built, except in damaged partitions.
@@ -199,27 +218,30 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     /// A copy of the trees without those that may be wrong. It shares their storage until they change.
     var reliableForest: MerkleForest {
-        guard self.options.isOn, self.suspects.count < self.options.suspectsMax else {
-            return MerkleForest(shape: self.forest.shape, salt: self.forest.salt)
-        }
+        guard self.options.isOn else { return MerkleForest(shape: self.forest.shape, salt: self.forest.salt) }
         var forest = self.forest
-        for suspect in self.suspects { forest.drop(suspect.partition) }
-        for partition in self.damaged.sorted() { forest.drop(partition) }
+        for partition in self.damaged.union(self.unreliable.keys) { forest.drop(partition) }
         return forest
     }
 
     /// Queues a leaf to be rebuilt.
     func suspect(_ leaf: LeafID) {
-        guard self.suspects.count < self.options.suspectsMax, !self.suspects.contains(leaf),
-            !self.damaged.contains(leaf.partition)
-        else { return }
-        self.suspects.append(leaf)
+        guard self.options.isOn, !self.damaged.contains(leaf.partition) else { return }
+        self.unreliable[leaf.partition, default: LeafSet()].insert(leaf.leaf)
+    }
+
+    /// Queues leaves that may have lost records. They are scanned at full speed.
+    func survey(_ leaves: LeafSet, of partition: Int) {
+        guard self.options.isOn, !self.damaged.contains(partition) else { return }
+        self.unreliable[partition, default: LeafSet()].formUnion(leaves)
+        self.surveyed.insert(partition)
     }
 
     /// Stops scanning a partition. Its tree is neither completed nor corrected.
     private func markDamaged(_ partition: Int) {
         self.damaged.insert(partition)
-        self.suspects.removeAll { $0.partition == partition }
+        self.unreliable[partition] = nil
+        self.surveyed.remove(partition)
         // The scrub skips this partition, so it must not mark the expiry index as complete at the end of its pass.
         self.lacksEndings = false
     }
@@ -227,9 +249,11 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     /// Returns the next scan, or nil if none is due.
     private func nextScan(at now: Instant) -> TreeScan? {
         guard self.options.isOn, self.scan == nil, now >= self.nextAt else { return nil }
-        if let suspect = self.suspects.first, self.forest.isReady(suspect.partition) {
-            return TreeScan(
-                purpose: .leaf, partition: suspect.partition, leaves: suspect.leaf..<suspect.leaf + 1, began: now)
+        if let partition = self.surveyed.min() ?? self.unreliable.keys.min(),
+            let leaves = self.unreliable[partition]?.runs.first
+        {
+            return self.buildingScan(of: partition, at: now)
+                ?? TreeScan(purpose: .leaf, partition: partition, leaves: leaves, began: now)
         }
         let all = MerkleShape.leavesPerPartition
         while !self.isReady {
@@ -237,20 +261,11 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
                 self.buildCursor += 1
                 continue
             }
-            switch self.forest.state(of: self.buildCursor) {
-            case .ready:
-                guard let leaf = self.buckets.nextLeaf(of: self.buildCursor) else {
-                    self.buildCursor += 1
-                    continue
-                }
+            if let scan = self.buildingScan(of: self.buildCursor, at: now) { return scan }
+            if let leaf = self.buckets.nextLeaf(of: self.buildCursor) {
                 return TreeScan(purpose: .buckets, partition: self.buildCursor, leaves: leaf..<all, began: now)
-            case .unbuilt:
-                self.forest.beginBuild(self.buildCursor)
-                self.buckets.beginBuild(self.buildCursor)
-                return TreeScan(purpose: .build, partition: self.buildCursor, leaves: 0..<all, began: now)
-            case .building(let leaf):
-                return TreeScan(purpose: .build, partition: self.buildCursor, leaves: leaf..<all, began: now)
             }
+            self.buildCursor += 1
         }
         guard now >= self.scrubAt else { return nil }
         if self.damaged.contains(self.scrubbed.partition) {
@@ -261,35 +276,46 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
             purpose: .scrub, partition: self.scrubbed.partition, leaves: self.scrubbed.leaf..<all, began: now)
     }
 
-    /// Applies the result of a scan that covers `leaves`. Returns the number of leaves that were wrong.
-    private func take(
-        _ scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject], living: [ObjectName], at now: Instant
-    ) -> Int {
-        self.buckets.onScanned(scan.partition, leaves: leaves, living: living)
-        // The scan ran in order with the writes, so the forest should not reject it. If it does, the tree is unchanged.
-        var corrected = 0
-        switch scan.purpose {
-        case .build:
-            try? self.forest.onScanned(scan.partition, leaves: leaves, objects: objects)
-        case .leaf:
-            self.suspects.removeAll { $0 == LeafID(partition: scan.partition, leaf: leaves.lowerBound) }
-            corrected = self.compare(scan.partition, leaves, objects)
-        case .buckets:
-            corrected = self.compare(scan.partition, leaves, objects)
-        case .scrub:
-            corrected = self.compare(scan.partition, leaves, objects)
-            self.advanceScrub(by: leaves.count, at: now)
+    /// The next scan that builds the tree of a partition; nil if the tree is complete.
+    private func buildingScan(of partition: Int, at now: Instant) -> TreeScan? {
+        let all = MerkleShape.leavesPerPartition
+        switch self.forest.state(of: partition) {
+        case .ready: return nil
+        case .unbuilt:
+            self.forest.beginBuild(partition)
+            self.buckets.beginBuild(partition)
+            return TreeScan(purpose: .build, partition: partition, leaves: 0..<all, began: now)
+        case .building(let leaf): return TreeScan(purpose: .build, partition: partition, leaves: leaf..<all, began: now)
         }
-        return corrected
     }
 
-    private func compare(_ partition: Int, _ leaves: Range<Int>, _ objects: [ScannedObject]) -> Int {
-        var corrected = 0
+    /// Applies the result of a scan that covers `leaves`. Returns the leaves that were wrong.
+    private func take(
+        _ scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject], living: [ObjectName], at now: Instant
+    ) -> LeafSet {
+        self.buckets.onScanned(scan.partition, leaves: leaves, living: living)
+        if var rest = self.unreliable.removeValue(forKey: scan.partition) {
+            for leaf in leaves { rest.remove(leaf) }
+            if rest.isEmpty { self.surveyed.remove(scan.partition) } else { self.unreliable[scan.partition] = rest }
+        }
+        // The scan ran in order with the writes, so the forest should not reject it. If it does, the tree is unchanged.
+        guard scan.purpose != .build else {
+            try? self.forest.onScanned(scan.partition, leaves: leaves, objects: objects)
+            return LeafSet()
+        }
+        if scan.purpose == .scrub { self.advanceScrub(by: leaves.count, at: now) }
+        return self.compare(scan.partition, leaves, objects)
+    }
+
+    private func compare(_ partition: Int, _ leaves: Range<Int>, _ objects: [ScannedObject]) -> LeafSet {
+        var corrected = LeafSet()
         var rest = objects[...]
         for leaf in leaves {
             let here = rest.prefix { self.forest.shape.leaf(of: $0.token) == leaf }
             rest = rest.dropFirst(here.count)
-            if (try? self.forest.rebuildLeaf(partition, leaf: leaf, objects: Array(here))) == true { corrected += 1 }
+            if (try? self.forest.rebuildLeaf(partition, leaf: leaf, objects: Array(here))) == true {
+                corrected.insert(leaf)
+            }
         }
         return corrected
     }

@@ -206,6 +206,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         switch message {
         case .start(let request): self.joinRepair(request, for: node, &host)
         case .cancel(let id): self.leaveRepair(id, &host)
+        case .askGaps, .gaps, .storedLease: break
         case .missed(let owner, let partition): host.onMissedWrite(in: Int(partition), by: owner)
         case .counts(let id, let counts, let isOver):
             guard let run = self.runs.firstIndex(where: { $0.request.id == id }),

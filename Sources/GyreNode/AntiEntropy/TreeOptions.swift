@@ -7,10 +7,15 @@ package struct TreeOptions: Sendable {
     /// The maximum number of objects in one scan. A scan that reaches this limit before it completes one Merkle leaf is
     /// repeated with twice the limit.
     package var scanCountMax = 1_024
+    /// The size of the records after which a scan ends. It is doubled in the same way.
+    package var scanBytesMax = 1 << 20
     /// How long one pass of the scrub over the whole store takes.
     package var scrubPeriod = TimeSpan.seconds(24 * 3_600)
-    /// The maximum number of leaves queued for rebuilding. Further leaves are left to the scrub.
-    package var suspectsMax = 4_096
+    /// The size of the logged changes at which the trees are stored again. It limits the work after a crash.
+    package var logBytesMax = 16 << 20
+
+    /// How often the position of the scrub is stored.
+    static let scrubStoreInterval = TimeSpan.seconds(10)
 
     package init() {}
 }
@@ -26,7 +31,7 @@ struct TreeScan {
     enum Purpose: Equatable {
         /// Builds the tree of the partition.
         case build
-        /// Rebuilds one leaf.
+        /// Rebuilds leaves whose sums may be wrong.
         case leaf
         /// Finds where buckets have keys, in a partition whose tree is correct.
         case buckets

@@ -22,6 +22,7 @@ struct AuthorState {
     /// The longest recently written causal context: its number of entries, its key's token, and when `gyre status`
     /// stops warning about it.
     var longContext = (entries: 0, token: Token(rawValue: 0), until: Instant.start)
+    var leases = StoredLeases()
     private var random: SeededRandom
 
     init(seed: UInt64) { self.random = SeededRandom(seed: seed) }

@@ -37,12 +37,15 @@ extension Node {
 
     // MARK: - Startup
 
-    /// Begins asking the members to confirm that the disk is not an old copy, unless its author ID was never used.
+    /// Begins asking the members whether the disk is an old copy. An author ID that was never used is kept in any case.
     mutating func recoverAuthor(_ recovered: RecoveredState) {
-        guard recovered.counterFloor > 1, !recovered.isAuthorUnused else { return }
-        self.authors.isUndecided = true
+        self.authors.leases = StoredLeases(recovered, leaseBlock: self.options.leaseBlock)
+        guard recovered.counterFloor > 1 else { return }
+        self.authors.isUndecided = !recovered.isAuthorUnused
         self.authors.mustPublish = true
-        self.membership.withholdLease()
+        let published = self.authors.leases.published ?? recovered.counterFloor
+        self.authors.leases.published = published
+        self.membership.withholdLease(published: published)
     }
 
     /// Replaces the author ID on disk before the first lease.
@@ -50,8 +53,9 @@ extension Node {
     /// That lease can raise a restored disk's lease number above the one that other members remember. If the node then
     /// stopped while still undecided, they would wrongly confirm the disk at its next start.
     mutating func storeStandbyAuthor() {
-        guard self.authors.isUndecided, !self.diskWitnesses().isEmpty else { return }
-        self.authors.standby = self.storeNewAuthor()
+        guard self.authors.mustPublish, !self.diskWitnesses().isEmpty else { return }
+        self.storeLeases(as: .note)
+        if self.authors.isUndecided { self.authors.standby = self.storeNewAuthor() }
     }
 
     /// Decides whether to keep the author ID once that is due, and publishes the result when it is on disk.
@@ -62,7 +66,12 @@ extension Node {
             self.authors.decideAt = min(self.authors.decideAt, now.advanced(by: Self.confirmationTimeout))
             self.decideAuthor(mayWait: now < self.authors.decideAt && !self.draining)
         }
-        guard !self.authors.isUndecided, self.authors.unsyncedCount == 0 else { return }
+        guard !self.authors.isUndecided else { return }
+        if self.authors.leases.published.take() != nil {
+            self.authors.unsyncedCount += 1
+            self.storeLeases(as: .author)
+        }
+        guard self.authors.unsyncedCount == 0 else { return }
         self.authors.mustPublish = false
         let author = self.dots.author
         self.withMembership { membership, _, out in

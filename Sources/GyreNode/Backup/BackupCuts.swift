@@ -16,6 +16,8 @@ protocol CutHost: NodeContext, ~Copyable {
     var merkleShape: MerkleShape { get }
     /// A copy of the Merkle trees without those that may be wrong.
     var reliableForest: MerkleForest { get }
+    /// Whether the store may have lost records that it has not recovered.
+    var hasGaps: Bool { get }
 
     /// The smallest write quorum of any bucket. An individual request may still ask for a smaller one.
     mutating func leastWrites() -> UInt8
@@ -216,7 +218,7 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         self.views.append(
             CutView(
                 number: number, coordinator: coordinator, attempt: attempt, forest: host.reliableForest,
-                disk: host.disk, closesAt: now.advanced(by: CutView.unclaimedMax)))
+                hasGaps: host.hasGaps, disk: host.disk, closesAt: now.advanced(by: CutView.unclaimedMax)))
         let tag = host.diskTag(.cut(.open(view: number)))
         host.store(.view(tag, number, .open))
     }
@@ -390,7 +392,8 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         self.readsInFlight -= 1
         // LevelDB may return a deleted value in place of an unreadable block, so a view with lost blocks is normally
         // rejected. With N below 3 the backup needs every view, so it reads this one anyway and warns.
-        let isUsable = !outcome.hasLostBlocks || host.ring.ownersPerPartition < 3
+        let hasGaps = self.views.contains { $0.number == number && $0.hasGaps }
+        let isUsable = !outcome.hasLostBlocks && !hasGaps || host.ring.ownersPerPartition < 3
         if case .page(let page) = outcome, case .compare = question {
             for name in page.corruptNames { host.beginHeal(name) }
         }
@@ -399,9 +402,10 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
         case .open, .closed:
             self.closeViews(&host) { $0.number == number }
             response = .closed
-        case .page(let page): response = .compared(Self.exchangeAnswer(to: question, page), isDamaged: page.isDamaged)
+        case .page(let page):
+            response = .compared(Self.exchangeAnswer(to: question, page), isDamaged: page.isDamaged || hasGaps)
         case .partitions(let found):
-            response = .partitions(found.indexes, target: found.target, isDamaged: found.hasLostBlocks)
+            response = .partitions(found.indexes, target: found.target, isDamaged: found.hasLostBlocks || hasGaps)
         case .transactions(let records, let isComplete):
             let stored = records.map { StoredTransaction(key: $0.key, value: $0.value) }
             response = .transactions(stored, isComplete: isComplete)

@@ -21,6 +21,8 @@ struct CutView {
     /// The coordinator's number for the attempt.
     let attempt: UInt64
     let forest: MerkleForest
+    /// Whether the store had gaps at the time of the cut.
+    let hasGaps: Bool
     /// The disk space at the time of the cut.
     let disk: DiskSpace
     var closesAt: Instant
@@ -65,7 +67,7 @@ extension StorageOutcome {
     var waitsForCut: Bool {
         switch self {
         case .record, .digest, .absent, .figures, .viewed: false
-        case .updated, .merged, .listed, .dropped, .removed, .leased, .kept, .changes, .refused: true
+        case .updated, .merged, .listed, .dropped, .removed, .leased, .kept, .trimmed, .changes, .refused: true
         }
     }
 }

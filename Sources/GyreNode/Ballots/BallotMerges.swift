@@ -51,6 +51,8 @@ extension Node {
         case .peer(let node, let tag, _, let role) where role != .copy:
             standing = .confirmation(holder: node, tag: tag, changesVersions: role == .confirmation)
         case .verification: standing = .chosen
+        case .exchange(let tag, _) where self.isInGap(entry.name.token) && self.exchanges.fillsGap(tag):
+            standing = .filling
         case .exchange(_, isRingChange: true) where self.lacksMajority(for: entry.name.token): standing = .unverifiable
         case .exchange(_, isRingChange: true):
             let base = self.ringChange.baseRing
@@ -96,7 +98,9 @@ extension Node {
         case .chosen, .unverifiable: promised = .zero
         case .filling: break
         case .proposal, .confirmation, .copy, .outdated:
-            if !self.isRebuilding(merge.name.token) { promised = max(promised, self.ballots.counter.promiseFloor) }
+            if !self.isRebuildingDisk(at: merge.name.token) {
+                promised = max(promised, self.ballots.counter.promiseFloor)
+            }
         }
         self.write(merge, isProposal: isProposal, isBelowPromise: merge.ballot < promised)
     }

@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 import GyreStorage
+import NIOCore
 
 /// The progress of the scan that removes expired values.
 struct ExpiryScan {
@@ -126,6 +127,16 @@ extension Node {
             return self.now.rest(1, since: self.expiry.beganAt)
         }
         return min(most, self.expiry.beganAt.advanced(by: span / 2))
+    }
+
+    /// Removes the expired values of a record that is not in the store, by the rules for stored records. Returns nil if
+    /// nothing changes.
+    mutating func withoutExpiredValues(_ record: ByteBuffer, of name: ObjectName) -> ByteBuffer? {
+        let since = self.clocks.watch.isSteady(at: self.now) ? nil : self.clocks.watch.evenSince
+        let moment = self.collectedBefore(self.now)
+        guard since ?? .ended < moment else { return nil }
+        return RecordRules.collected(
+            record, expiredBefore: moment, datedSince: since, retires: self.mergesByRules(in: name.bucket), name: name)
     }
 
     /// Whether every expired version among `siblings` may be removed permanently.

@@ -37,9 +37,22 @@ struct HintDelivery {
     let deadline: Instant
 }
 
+/// The search for expired values among the hints for an unreachable node.
+struct HintSweep {
+    static let pagePause = TimeSpan.milliseconds(50)
+
+    /// The next page begins after this object; nil to begin at the first.
+    var cursor: ObjectName?
+    var dueAt: Instant?
+    var requestsInFlight = 0
+}
+
 /// The delivery of the hints that are stored for one node.
 struct HintTarget {
     let node: NodeID
+    /// Whether the backlog began before this node started.
+    var isRecovered = false
+    var sweep = HintSweep()
     /// Batches continue after this object; nil to begin at the first.
     var cursor: ObjectName?
     /// Whether a request to list the hints is in flight.

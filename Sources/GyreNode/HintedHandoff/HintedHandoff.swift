@@ -15,6 +15,8 @@ protocol HandoffHost: NodeContext, ~Copyable {
     /// The owners of a key. While the ring changes, these are the owners in both rings.
     func allOwners(of token: Token) -> [NodeID]
     func isInFlight(_ tag: UInt64) -> Bool
+    /// The record without the values that have expired long enough ago to be removed; nil if it has none.
+    mutating func withoutExpiredValues(_ record: ByteBuffer, of name: ObjectName) -> ByteBuffer?
     /// The sequence numbers of a client's puts that are in flight.
     func sequencesOfPuts(from client: UInt64) -> Set<UInt64>
 
@@ -51,7 +53,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     /// Resumes the work recorded on disk. `client` is the client ID for the node's own writes in this incarnation.
     init(_ recovered: RecoveredState, _ options: NodeOptions, me: NodeID, incarnation: UInt64, client: UInt64) {
-        self.targets = recovered.hints.map(\.target).sorted().map { HintTarget(node: $0) }
+        self.targets = recovered.hints.map(\.target).sorted().map { HintTarget(node: $0, isRecovered: true) }
         self.deliveries = SlotTable(kind: .delivery, incarnation: incarnation)
         self.catchUps = CatchUps(client: client)
         self.storedMissedNodes = recovered.missedWrites.map(MissedWrites.nodes(in:)) ?? []
@@ -76,6 +78,11 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     var statusCounters: [StatusReport.Counter] { self.missedWrites.counters }
 
     func hasHints(for node: NodeID) -> Bool { self.index(of: node) != nil }
+
+    /// Whether hints for `node` may remain from before this node started.
+    func hasEarlierHints(for node: NodeID) -> Bool {
+        self.index(of: node).map { self.targets[$0].isRecovered } ?? false
+    }
 
     /// Whether the limit on the number of targets allows a hint for `node`.
     func acceptsHints(for node: NodeID) -> Bool {
@@ -151,6 +158,9 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
             host.counters.hintsRefused += 1
             self.noteMissedWrite(name, by: target, &host)
         case .list(let target): self.onHintList(target, outcome, &host)
+        case .sweep(let target): self.onSweepList(target, outcome, &host)
+        case .expire(let target):
+            if let index = self.index(of: target) { self.targets[index].sweep.requestsInFlight -= 1 }
         case .drop(let target):
             self.dropsInFlight -= 1
             if case .dropped(let backlog, let wasDropped) = outcome {
@@ -168,6 +178,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     /// Delivers hints and begins catch-ups. Called on every tick.
     func onTick(_ host: inout Host) {
         self.deliverHints(&host)
+        self.sweepHints(&host)
         self.continueCatchUps(&host)
     }
 
@@ -175,7 +186,8 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     private func deliverHints(_ host: inout Host) {
         for index in self.targets.indices {
             let target = self.targets[index]
-            guard !target.isListing, target.inFlight == 0, host.now.instant >= target.nextAt,
+            guard !target.isListing, target.inFlight == 0, target.sweep.requestsInFlight == 0,
+                host.now.instant >= target.nextAt,
                 !host.ring.members.isEmpty,
                 host.isReachable(target.node) || !self.isOwner(target.node, host)
             else { continue }
@@ -215,7 +227,8 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         self.targets[index].inFlight = page.entries.count
         for entry in page.entries {
             if let digest = entry.digest {
-                self.deliver(entry.name, entry.record, digest, of: target, &host)
+                let record = entry.hasExpiry ? host.withoutExpiredValues(entry.record, of: entry.name) : nil
+                self.deliver(entry.name, record ?? entry.record, digest, of: target, &host)
             } else {
                 // The hint is unreadable, so anti-entropy must deliver the write instead.
                 host.counters.corruptRecords += 1
@@ -306,6 +319,45 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         }
     }
 
+    // MARK: - Expired values
+
+    /// Reads the hints of unreachable targets page by page, so that expired values do not fill the space for hints.
+    private func sweepHints(_ host: inout Host) {
+        let now = host.now.instant
+        for index in self.targets.indices {
+            let target = self.targets[index]
+            guard !host.isReachable(target.node), let dueAt = target.sweep.dueAt else {
+                self.targets[index].sweep.dueAt = now.advanced(by: host.options.deletion.expiryDelay)
+                continue
+            }
+            guard now >= dueAt, !target.isListing, target.inFlight == 0, target.sweep.requestsInFlight == 0,
+                !host.draining
+            else { continue }
+            self.targets[index].sweep.requestsInFlight = 1
+            let tag = host.diskTag(.hint(.sweep(target: target.node)))
+            let list = HintRequest.list(
+                target: target.node, after: target.sweep.cursor, countMax: host.options.handoff.batchMax,
+                bytesMax: host.options.handoff.batchBytesMax)
+            host.store(.hint(tag, list))
+        }
+    }
+
+    private func onSweepList(_ target: NodeID, _ outcome: StorageOutcome, _ host: inout Host) {
+        guard let index = self.index(of: target) else { return }
+        var page = ObjectPage()
+        if case .listed(let listed) = outcome { page = listed }
+        let pause = page.isComplete ? host.options.deletion.expiryDelay : HintSweep.pagePause
+        self.targets[index].sweep.requestsInFlight -= 1
+        self.targets[index].sweep.cursor = page.isComplete ? nil : page.entries.last?.name
+        self.targets[index].sweep.dueAt = host.now.instant.advanced(by: pause)
+        for entry in page.entries where entry.hasExpiry {
+            guard let record = host.withoutExpiredValues(entry.record, of: entry.name) else { continue }
+            self.targets[index].sweep.requestsInFlight += 1
+            let tag = host.diskTag(.hint(.expire(target: target)))
+            host.store(.hint(tag, .keep(target: target, entry.name, record: record, at: host.now.wall)))
+        }
+    }
+
     // MARK: - Catch-ups
 
     /// Records that an owner has missed entries of a journal.
@@ -360,6 +412,13 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         let isOwner = host.ring.owners(of: partition).contains(host.me)
         if !isOwner, self.delegateComparison(of: partition, with: owner, &host) { return }
         self.missedWrites.note(partition.index, for: owner)
+        self.storeMissedNodes(&host)
+    }
+
+    /// Notes that `node` may lack a write in any partition, because this node has lost hints or recent writes.
+    func noteAllMissed(by node: NodeID, _ host: inout Host) {
+        guard host.options.exchange.comparesMissedWrites else { return }
+        for partition in 0..<host.options.partitionCount { self.missedWrites.note(partition, for: node) }
         self.storeMissedNodes(&host)
     }
 

@@ -8,7 +8,8 @@ extension Node: ExchangeHost {
     var forest: MerkleForest { self.trees.forest }
     var mustDelayTransfer: Bool { self.ringChange.sync.map { self.now.instant < $0.nextPage } ?? false }
 
-    func isTreeDamaged(_ partition: Int) -> Bool { self.trees.isDamaged(partition) }
+    func isTreeDamaged(_ partition: Int) -> Bool { self.trees.isDamaged(partition) || self.gaps.isBlocked(partition) }
+    func hasGap(in partition: Int) -> Bool { self.gaps.hasGap(in: partition) || self.trees.isDamaged(partition) }
 
     func baseOwners(of partition: Int) -> ArraySlice<NodeID> {
         self.ringChange.baseRing.owners(of: PartitionID(index: partition))
@@ -29,6 +30,7 @@ extension Node: ExchangeHost {
         case .region(let region, let isDue):
             self.onCompared(operation.partition, with: region, mustRepeat: isDue && failure != nil)
         case .missedWrites: self.handoff.onMissedWritesCompared(operation, succeeded: failure == nil, &self)
+        case .gap: self.gaps.onFetched(operation, succeeded: failure == nil, &self)
         case .handover: self.noteHandedOver(operation, succeeded: failure == nil)
         case .round, .repair, .strictSwitch, .openFloor, .rebuild, .ringChange:
             self.repairs.onExchangeOver(operation, inSync: inSync, failure: failure, &self)
@@ -62,7 +64,18 @@ extension Node {
     /// Whether the local replica of this token may still lack acknowledged writes.
     @inline(__always)
     func isRebuilding(_ token: Token) -> Bool {
+        self.isRebuildingDisk(at: token) || self.isInGap(token)
+    }
+
+    /// Whether the partition of this token has yet to be rebuilt after the loss of the whole disk.
+    @inline(__always)
+    func isRebuildingDisk(at token: Token) -> Bool {
         self.repairs.mustRebuild && self.repairs.isRebuilding(self.trees.shape.partition(of: token))
+    }
+
+    /// Whether the local replica of a partition may lack acknowledged writes anywhere.
+    func isIncomplete(_ partition: Int) -> Bool {
+        self.repairs.isRebuilding(partition) || self.gaps.hasGap(in: partition)
     }
 
     /// Answers a client's read-only anti-entropy request about this node's replica of a partition.
@@ -76,7 +89,7 @@ extension Node {
                         "partition \(partition) does not exist; the cluster has \(shape.partitionCount) partitions")))
         }
         // Refuse while rebuilding: a key that is missing from this replica may still exist in the cluster.
-        guard !self.isNoMember, !self.isRebuilding(shape.tokens(of: partition).lowerBound) else {
+        guard !self.isNoMember, !self.isIncomplete(partition) else {
             return self.answer(target, .failed(.notMember))
         }
         self.noteBackupActivity()

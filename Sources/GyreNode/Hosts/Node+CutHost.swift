@@ -1,5 +1,5 @@
 import GyreBase
-import GyreMerkle
+package import GyreMerkle
 import GyreMessages
 import GyreRing
 import GyreStorage
@@ -7,7 +7,13 @@ import GyreStorage
 extension Node: CutHost {
     var canTakeCut: Bool { !self.isNoMember && !self.repairs.mustRebuild && !self.isStalled }
     var merkleShape: MerkleShape { self.trees.shape }
-    var reliableForest: MerkleForest { self.trees.reliableForest }
+    var hasGaps: Bool { self.gaps.hasGaps }
+
+    package var reliableForest: MerkleForest {
+        var forest = self.trees.reliableForest
+        for partition in self.gaps.partitionsWithGaps { forest.drop(partition) }
+        return forest
+    }
 
     var stableRing: CutMessage.RingStamp? {
         let state = self.ringChange.state

@@ -44,7 +44,7 @@ extension Node: TombstoneHost {
     var mayCollect: Bool {
         self.isRingSettled && self.ringChange.staged == self.ringChange.state && self.hasHandedOver
             && !self.repairs.mustRebuild && !self.draining && !self.isBanned && self.options.trees.isOn
-            && self.areRegionsSettled
+            && self.areRegionsSettled && !self.gaps.hasStoredGaps
             && !self.ring.members.contains { self.isPeerRebuilding($0.node) }
     }
 
@@ -91,7 +91,7 @@ extension Node: TombstoneHost {
     }
 
     mutating func noteRemoved(_ tombstone: ListedTombstone) {
-        self.trees.applyRemoval(of: tombstone.name, digest: tombstone.digest)
+        self.noteRemoval(of: tombstone.name, digest: tombstone.digest)
     }
 
     mutating func sendToOtherRegions(_ names: [ObjectName]) {

@@ -51,15 +51,24 @@ extension Node {
         _ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int = Self.pageMax,
         bytesMax: Int = Self.pageBytesMax
     ) {
-        let (runs, next) = self.runs(for: question)
-        guard !runs.isEmpty else { return self.tell(node, tag, .page([], next: nil)) }
+        var (runs, next) = self.runs(for: question)
+        if let gap = self.gaps.firstToken(in: question.from.first...question.last, self.trees.shape) {
+            // List up to the gap. The coordinator then asks the other owners for the part that this node refuses.
+            if case .groups = question.scope { return self.tell(node, tag, .refused) }
+            guard ListPosition(of: gap) > question.from else { return self.tell(node, tag, .refused) }
+            let last = Token(rawValue: gap.rawValue - 1)
+            runs = runs.filter { $0.lowerBound <= last }.map { $0.lowerBound...min($0.upperBound, last) }
+            next = min(next ?? gap, gap)
+        }
+        let rest = next.map { ListPosition(of: $0) }
+        guard !runs.isEmpty else { return self.tell(node, tag, .page([], next: rest)) }
         var range = ObjectRange(runs)
         range.countMax = countMax
         range.bytesMax = bytesMax
-        range.shape = .heads
+        // A clear deletes with the listed contexts, so they must be verified.
+        range.shape = OperationKind(tag: tag) == .clear ? .heads : .unverifiedHeads
         // Omit expired values like deleted ones. The coordinator asks again if another owner lists the key.
         if case .living = question.scope { range.overBefore = self.now.wall }
-        let rest = next.map { ListPosition(of: $0) }
         let work = self.diskTag(.list(from: node, tag: tag, question, countMax: countMax, rest: rest))
         self.store(.list(work, range))
     }

@@ -86,7 +86,8 @@ extension StorageOutcome {
         switch self {
         case .updated(_, _, _, let change), .merged(_, _, let change): change != nil
         case .kept: true
-        case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .figures, .refused, .changes, .viewed:
+        case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .figures, .refused, .changes, .viewed,
+            .trimmed:
             false
         }
     }

@@ -17,7 +17,8 @@ extension Node {
     /// Returns the response to a get with R = 1, or nil if the get must take the normal path through `Node.step`. The
     /// closure `record` returns the local record if it is available in memory.
     package mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
-        guard !self.isNoMember, !self.repairs.mustRebuild, !self.isLearningTime(at: now.instant),
+        guard !self.isNoMember, !self.repairs.mustRebuild, !self.isInGap(name.token),
+            !self.isLearningTime(at: now.instant),
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,
             self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
         else { return nil }

@@ -1,5 +1,7 @@
 import GyreBase
 import GyreCausality
+import GyreMembership
+import GyreMerkle
 import GyreMessages
 import GyreStorage
 import NIOCore
@@ -10,6 +12,8 @@ struct HealOperation {
     let owners: ArraySlice<NodeID>
     let started: Instant
     let deadline: Instant
+    /// Whether the heal settles for the copies that it can get.
+    let acceptsLoss: Bool
     var waiting: SlotSet
     var merged: Siblings
 }
@@ -19,29 +23,62 @@ struct HealOperation {
 /// All owners are needed because the lost record may have contained dots that only one other node has seen. After a
 /// partial replacement, this node's later contexts could cover dots that it does not store.
 extension Node {
-    /// Starts fetching the record of `name` from every other owner, unless a heal is in progress or cannot succeed now.
+    /// Remembers that the record of `name` is corrupt, and heals it as soon as that is possible.
     mutating func beginHeal(_ name: ObjectName) {
         self.counters.corruptRecords += 1
+        guard !self.healedKeysInFlight.contains(name) else { return }
+        let isHealing = self.tryToHeal(name, acceptingLoss: false)
+        self.gaps.noteCorrupt(name, isHealing: isHealing, at: self.now.instant)
+    }
+
+    /// Starts fetching the record of `name` from every other owner, unless a heal is in progress or cannot succeed now.
+    mutating func tryToHeal(_ name: ObjectName, acceptingLoss acceptsLoss: Bool) -> Bool {
         // During a ring change, only the owners of both rings together have all the data, so all of them are read.
         let owners = self.allOwners(of: name.token)[...]
-        var underWay: [Int] = []
-        self.heals.indices(into: &underWay) { $0.name == name }
-        guard underWay.isEmpty, !self.healedKeysInFlight.contains(name),
-            self.heals.count < self.options.healsMax, owners.count > 1,
-            let localIndex = owners.slot(of: self.me), self.reachableSlots(owners).count == owners.count
-        else { return }
+        var waiting = self.reachableSlots(owners)
+        guard !self.heals.contains(where: { $0.name == name }), !self.healedKeysInFlight.contains(name),
+            self.heals.count < self.options.healsMax, let localIndex = owners.slot(of: self.me),
+            acceptsLoss || owners.count > 1 && waiting.count == owners.count
+        else { return false }
+        // A proposal that the corrupt record contained must reach the other owners before they are asked, or never.
+        let isStrict = self.usesBallots(in: name.bucket) && !acceptsLoss
+        if isStrict, self.mayStillSend(name, to: owners) { return false }
         self.event(.corruptRecord(name.token))
-        var waiting = SlotSet(first: owners.count)
         waiting.remove(localIndex)
         // The size of a corrupt record is unknown, so allow time for a large one.
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
-        let tag = self.heals.insert(
-            HealOperation(
-                name: name, owners: owners, started: self.now.instant, deadline: self.now.instant.advanced(by: timeout),
-                waiting: waiting, merged: Siblings()))
-        for slot in waiting {
-            self.send(owners.node(at: slot), .fetch(tag: tag, name: name, whole: true))
+        let heal = HealOperation(
+            name: name, owners: owners, started: self.now.instant, deadline: self.now.instant.advanced(by: timeout),
+            acceptsLoss: acceptsLoss, waiting: waiting, merged: Siblings())
+        guard !waiting.isEmpty else {
+            self.finish(heal)
+            return true
         }
+        let tag = self.heals.insert(heal)
+        for slot in waiting {
+            let node = owners.node(at: slot)
+            if isStrict, self.membership.record(of: node)?.format ?? .unversioned >= .gaps {
+                self.send(node, .repair(.askGaps(tag: tag, first: name.token, last: name.token)))
+            } else {
+                self.send(node, .fetch(tag: tag, name: name, whole: true))
+            }
+        }
+        return true
+    }
+
+    /// Whether a write or a hint of this node may still carry a record of the key to one of its owners.
+    private func mayStillSend(_ name: ObjectName, to owners: ArraySlice<NodeID>) -> Bool {
+        self.puts.contains { $0.name == name } || owners.contains { self.handoff.hasHints(for: $0) }
+    }
+
+    /// Fetches a strict key's record from an owner whose earlier operations on the key have ended.
+    mutating func onHealGatePassed(from node: NodeID, _ tag: UInt64, isInTime: Bool) {
+        guard let index = self.heals.index(of: tag) else { return }
+        guard isInTime else {
+            _ = self.heals.remove(index)
+            return
+        }
+        self.send(node, .fetch(tag: tag, name: self.heals[index].name, whole: true))
     }
 
     /// Handles another owner's reply to a heal.
@@ -58,6 +95,7 @@ extension Node {
             }
             self.heals[index].merged.merge(siblings)
         case .absent: break
+        case .corrupt where self.heals[index].acceptsLoss: break
         case .digest, .corrupt, .overloaded:
             _ = self.heals.remove(index)
             return
@@ -65,15 +103,34 @@ extension Node {
         self.heals[index].waiting.remove(slot)
         guard self.heals[index].waiting.isEmpty else { return }
         let heal = self.heals.remove(index)
-        // If no other owner has a record, there is no replacement, and the corrupt record remains set aside.
-        guard !heal.merged.isEmpty else { return }
-        let record = heal.merged.encoded
-        self.adoptFormat(of: record)
+        self.finish(heal)
+    }
+
+    /// Replaces the corrupt record. Without a replacement, it stays on disk until an operator accepts its loss.
+    private mutating func finish(_ heal: HealOperation) {
+        guard !heal.merged.isEmpty || heal.acceptsLoss else { return }
         self.renewAuthor(before: heal)
         self.refuseUnprepared()
         self.healedKeysInFlight.insert(heal.name)
         let work = self.diskTag(.heal(heal.name))
+        guard !heal.merged.isEmpty else { return self.store(.remove(work, [(heal.name, nil)])) }
+        let record = heal.merged.encoded
+        self.adoptFormat(of: record)
         self.store(.heal(work, heal.name, record: record))
+    }
+
+    /// Handles the disk's reply to the replacement or removal of a corrupt record.
+    mutating func onHealStored(_ name: ObjectName, _ outcome: StorageOutcome) {
+        self.healedKeysInFlight.remove(name)
+        if case .removed([true]) = outcome {
+            self.usage.table.forget(self.trees.shape.partition(of: name.token))
+            return self.noteRemoval(of: name, digest: nil)
+        }
+        guard case .merged(_, _, let change) = outcome else { return }
+        self.noteChange(change, of: name)
+        self.gaps.noteHealed(name)
+        self.counters.healed += 1
+        self.event(.healed(name.token))
     }
 
     /// Ends the heals that are past their deadline.

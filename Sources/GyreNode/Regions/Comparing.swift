@@ -115,7 +115,7 @@ extension Node {
         }
         // Send the log's backlog first, or its records would be sent twice.
         guard !remote.connections.isEmpty, remote.ring != nil, self.changeLog.isOn, !self.draining,
-            !self.repairs.mustRebuild,
+            !self.repairs.mustRebuild, !self.gaps.hasGaps,
             remote.outbox.hasRoom, remote.outbox.backlogTime == nil, !self.mustYield
         else { return }
         if remote.comparison.pass != nil { return self.continuePass(with: remote) }
@@ -220,7 +220,7 @@ extension Node {
         switch question {
         case .root, .gatedRoot, .leaves, .keys:
             guard partition < self.options.partitionCount, self.rank(in: partition) != nil,
-                !self.isRebuilding(self.trees.shape.tokens(of: partition).lowerBound)
+                !self.isIncomplete(partition)
             else { return self.say(node, .exchanged(tag: tag, step: step, .overloaded)) }
             self.exchanges.respond(to: question, of: partition, .node(node, tag: tag, step: step), &self)
         case .records, .objects, .merge, .suspect: self.counters.malformedMessages += 1

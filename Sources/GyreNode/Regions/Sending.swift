@@ -118,6 +118,9 @@ extension Node {
         case .record(let record):
             remote.outbox.noteRecord(bytes: record.readableBytes)
             if !self.beginCheck(of: record, shipment, for: remote) { self.ship(record, shipment, to: remote) }
+        case .absent where self.isInGap(shipment.name.token):
+            if shipment.ticket.page != nil { self.noteLoss() }
+            remote.outbox.finish(shipment)
         // The record was garbage-collected in all regions, or has moved to new owners, whose comparisons will send it.
         case .absent: remote.outbox.finish(shipment)
         case .corrupt:

@@ -191,6 +191,7 @@ extension Node {
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
         range.after = self.ringChange.handovers[index].removedUpTo
         range.countMax = self.options.ringChange.removeMax
+        range.readBytesMax = ExchangeOptions.listedBytesMax
         // Queue the listing behind pending writes, so that any write that it shows has already set `isSpoilt`.
         range.isOrdered = true
         let tag = self.diskTag(.ring(.listForRemoval(partition: partition)))
@@ -248,7 +249,7 @@ extension Node {
         self.usage.table.forget(partition)
         for (object, isGone) in zip(objects, gone) where isGone {
             self.counters.objectsRemoved += 1
-            self.trees.applyRemoval(of: object.name, digest: object.digest)
+            self.noteRemoval(of: object.name, digest: object.digest)
         }
         guard let index = self.removal(of: partition) else { return }
         self.ringChange.handovers[index].removedUpTo = objects.last?.name

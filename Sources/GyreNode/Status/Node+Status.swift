@@ -35,7 +35,6 @@ extension Node {
         self.status.lookingSince = nil
         self.lookAtFigures()
         guard case .figures(let figures) = outcome else { return }
-        if figures.isDamaged { self.disk.isDamaged = true }
         let report = self.report(figures)
         for asker in served { self.answer(asker, .status(report)) }
     }
@@ -86,7 +85,8 @@ extension Node {
             counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
         }
         counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
-        counters += self.timeCounters + self.handoff.statusCounters
+        counters += self.timeCounters + self.handoff.statusCounters + self.gaps.statusCounters
+        if self.trees.isSurveying { counters.append(StatusReport.Counter(name: StatusReport.storeVerifying, value: 1)) }
         if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
         if figures.isDamaged { counters.append(StatusReport.Counter(name: StatusReport.storeDamaged, value: 1)) }
         let quorumNodes = max(self.quorum.reads, self.quorum.writes)

@@ -141,7 +141,7 @@ extension Node {
     private var isReadyForSwitchRepair: Bool {
         mutating get {
             !self.handoff.hasHints && self.ringChange.handovers.isEmpty && !self.repairs.mustRebuild
-                && self.trees.isReady
+                && self.trees.isReady && !self.gaps.hasGaps
         }
     }
 

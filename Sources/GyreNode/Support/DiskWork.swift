@@ -44,6 +44,9 @@ enum DiskWork {
     case served(ServedWork)
     /// A scan for the Merkle trees.
     case treeScan
+    /// A step in storing the Merkle trees.
+    case checkpoint
+    case gap(GapWork)
     /// Listing the keys that have expired, in order to take them out of the counts.
     case expiredCounts
     case buckets(BucketWork)
@@ -58,6 +61,16 @@ enum DiskWork {
     indirect case cut(CutWork)
 }
 
+/// The storage requests of `Gaps`.
+enum GapWork {
+    /// Reading a record to see whether it is still corrupt.
+    case check(ObjectName)
+    /// Writing back a record that a salvage has removed.
+    case restore(ObjectName)
+    /// Storing the document `gaps`.
+    case store
+}
+
 /// The storage requests of `HintedHandoff`.
 enum HintWork {
     /// Storing a hint for a write that this node coordinated.
@@ -66,6 +79,10 @@ enum HintWork {
     case list(target: NodeID)
     /// Dropping a hint that was delivered.
     case drop(target: NodeID)
+    /// Listing the hints of an unreachable target, to find expired values.
+    case sweep(target: NodeID)
+    /// Replacing the expired values of a hint by a tombstone.
+    case expire(target: NodeID)
 }
 
 /// Storing or reading a hint for another coordinator.
@@ -157,12 +174,9 @@ extension Node {
             if case .merged(_, _, let change) = outcome { self.noteChange(change, of: name) }
             if case .refused(.corrupt) = outcome { self.beginHeal(name) }
         case .catchUp(let lag, let tag, let mark): self.onCatchUpRead(lag, tag, after: mark, outcome)
-        case .heal(let name):
-            self.healedKeysInFlight.remove(name)
-            guard case .merged(_, _, let change) = outcome else { return }
-            self.noteChange(change, of: name)
-            self.counters.healed += 1
-            self.event(.healed(name.token))
+        case .heal(let name): self.onHealStored(name, outcome)
+        case .gap(let work): self.gaps.onDiskReply(work, outcome, &self)
+        case .checkpoint: self.checkpoints.onDiskReply(outcome, &self)
         case .lease:
             guard case .leased(let ceiling) = outcome else { return }
             self.dots.onLeased(ceiling)

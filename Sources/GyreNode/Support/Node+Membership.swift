@@ -34,6 +34,7 @@ extension Node {
                 self.diskFormat = format
                 self.effects.append(.keepFormat(format))
             case .diskIsBehind:
+                self.peers.isDiskBehind = true
                 self.regions.standing.isDiskBehind = true
                 self.event(.diskIsBehind)
             }

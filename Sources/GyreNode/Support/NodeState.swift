@@ -19,6 +19,8 @@ struct Peers {
     /// Peers that report a fault and are therefore asked last. Those that are also in `stalled` are not asked at all.
     var degraded: [NodeID] = []
     var stalled: [NodeID] = []
+    /// Whether a peer has shown that the local disk is an outdated copy. All further messages are then ignored.
+    var isDiskBehind = false
 
     init(reachable: [NodeID]) { self.reachable = reachable }
 }
@@ -63,8 +65,6 @@ struct StatusQueue {
 struct DiskSpace {
     var room: DiskRoom?
     var isFull = false
-    /// Whether the store is known to have a damaged file.
-    var isDamaged = false
     /// The remaining space if the disk is full, and otherwise nil.
     var roomIfFull: DiskRoom? { self.isFull ? self.room : nil }
 

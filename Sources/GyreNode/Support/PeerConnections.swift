@@ -11,6 +11,7 @@ extension Node {
         }
         self.peers.quiet.forget(node)
         self.peers.watch.add(node)
+        self.greetWithLease(node, at: address)
         self.greetWithClocks(node)
         if !self.locks.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
         self.ringChange.witnesses[node] = nil
@@ -23,6 +24,7 @@ extension Node {
         self.greetWithRegions(node)
         self.tellRing(to: node, wantsRest: true)
         self.tombstones.interrupt(by: node, &self)
+        self.gaps.interrupt(by: node, &self)
     }
 
     mutating func onPeerDown(_ node: NodeID, random: inout SeededRandom) {
@@ -38,5 +40,6 @@ extension Node {
         }
         self.giveUpOn(node)
         self.tombstones.interrupt(by: node, &self)
+        self.gaps.interrupt(by: node, &self)
     }
 }

@@ -17,6 +17,8 @@ struct Gate {
         case list(ListQuestion, NodeID, tag: UInt64)
         case exchange(ExchangeQuestion, partition: Int, ExchangeAsker)
         case count(ByteBuffer, ReplyTarget)
+        /// A node that has lost records asks whether this node can vouch for its own.
+        case gaps(NodeID, tag: UInt64, partition: Int)
     }
 
     let question: Question
@@ -143,18 +145,22 @@ extension Node {
     /// A comparison from another node also waits for unprepared locks, because that node may be fetching the partition
     /// as a new replica.
     mutating func answerAfterTransactions(_ question: Gate.Question, about tokens: ClosedRange<Token>) {
-        let isStrict = if case .exchange(_, _, .node) = question { true } else { false }
+        let isStrict =
+            switch question {
+            case .exchange(_, _, .node), .gaps: true
+            case .exchange, .list, .count: false
+            }
         let parts = self.transactions.parts.values.filter { part in
             isStrict
                 ? part.names.contains { tokens.contains($0.token) }
                 : !part.isBypassed && part.records.contains { tokens.contains($0.name.token) }
         }
-        var filling: FillingGate?
-        if case .exchange(.gatedRoot, _, .node) = question {
-            filling = self.gate(about: tokens)
-        } else if case .exchange(_, _, .node(let node, _, _)) = question {
-            filling = self.fillingGate(for: node, about: tokens)
-        }
+        let filling: FillingGate? =
+            switch question {
+            case .exchange(.gatedRoot, _, .node), .gaps: self.gate(about: tokens)
+            case .exchange(_, _, .node(let node, _, _)): self.fillingGate(for: node, about: tokens)
+            case .exchange, .list, .count: nil
+            }
         guard !parts.isEmpty || filling != nil else { return self.answer(question, isLate: false) }
         guard self.inFlight < self.options.inFlightMax else { return self.answer(question, isLate: true) }
         self.transactions.gates.append(
@@ -181,6 +187,7 @@ extension Node {
     private mutating func answer(_ question: Gate.Question, isLate: Bool) {
         switch question {
         case .list(let question, let node, let tag): self.look(question, for: node, tag)
+        case .gaps(let node, let tag, let partition): self.tellGaps(of: partition, to: node, tag: tag, isLate: isLate)
         case .count(let bucket, let target): self.countKeys(of: bucket, target)
         case .exchange(let question, let partition, let asker):
             if isLate, case .node = asker { return self.exchanges.reply(to: asker, .overloaded, &self) }

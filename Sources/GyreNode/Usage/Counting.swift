@@ -28,15 +28,6 @@ struct UsageState {
 
 /// Maintains and reports the key counts (docs/internals/storage.md#counting-keys).
 extension Node {
-    /// Stores the counts for the next incarnation, which uses them for the partitions whose Merkle trees are unchanged.
-    mutating func checkpointUsage() {
-        let forest = self.trees.forest
-        // A damaged store saves no counts, so the next start scans all objects and finds the damage again.
-        let table = self.disk.isDamaged ? UsageTable(shape: forest.shape) : self.usage.table
-        let document = table.document { forest.root(of: $0) }
-        self.store(.keep(self.diskTag(.note), document: .usage, document))
-    }
-
     /// Subtracts expired keys from the counts, and answers the requests that have waited for this.
     mutating func continueUsage() {
         if let began = self.usage.refillBegan, self.usage.table.wanted.isEmpty {

@@ -123,6 +123,6 @@ extension Node {
     /// Whether this node's disk would serve a read of the partition.
     private func speaks(for partition: Int) -> Bool {
         self.options.trees.isOn && self.owns(partition)
-            && !self.isRebuilding(self.usage.table.shape.tokens(of: partition).lowerBound)
+            && !self.isIncomplete(partition)
     }
 }

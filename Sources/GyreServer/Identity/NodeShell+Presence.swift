@@ -7,8 +7,10 @@ import NIOCore
 
 /// The metadata that a running node writes to its data directory, outside the store.
 struct DirectoryNotes {
-    /// Marks the store, so that the next start moves it aside.
-    let storeWasPutBack: () throws -> Void
+    /// Marks the store as an outdated copy, so that the next start decides whether to rebuild it.
+    let storeIsBehind: () throws -> Void
+    /// Lets older versions open the directory again.
+    let gapsClosed: () throws -> Void
     /// Records the node that this node replaces, or nil if it replaces none.
     let place: (NodeID?) throws -> Void
     /// Records the format that a program must support to open the directory.
@@ -46,15 +48,6 @@ extension NodeShell {
             self.log.critical("node is shutting down", metadata: ["reason": "\(error)"])
             self.finish(.failure(error))
         }
-    }
-
-    /// Stops the node, because its disk was restored from a copy. No peer was available to detect that at startup.
-    func onDiskIsBehind() {
-        var reason =
-            "this node's disk was restored from an older copy. Restart the node. It then moves the old store aside, "
-            + "gets a new identity, keeps its position in the ring and is rebuilt from the other nodes."
-        do { try self.notes?.storeWasPutBack() } catch { reason = "\(error)" }
-        self.end(reason)
     }
 
     func end(_ reason: String) {
@@ -102,11 +95,5 @@ extension NodeShell {
             return
         }
         self.notice("another process may be using this node's identity", ["address": "\(address)"], level: .error)
-    }
-
-    /// Stops the node after a disk failure. The store sends no more replies, so nothing further is acknowledged.
-    func onStorageFailure(_ failure: StorageFailure) {
-        self.log.critical("storage failed", metadata: ["reason": "\(failure)", "advice": "\(failure.advice)"])
-        self.finish(.failure(ServerError.storage("storage failed: \(failure); \(failure.advice)")))
     }
 }

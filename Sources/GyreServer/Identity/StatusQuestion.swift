@@ -16,6 +16,8 @@ struct StatusQuestion {
 
     /// The node accepted the connection but did not respond in time.
     private struct Slow: Error {}
+    /// The node is a `WaitingNode`.
+    fileprivate struct Waiting: Error {}
 
     /// The name of this node's cluster.
     let cluster: String
@@ -29,6 +31,20 @@ struct StatusQuestion {
         let (reports, slow) = await self.ask(addresses, timeout: Self.shortTimeout, on: loop)
         guard reports.isEmpty, !slow.isEmpty else { return reports }
         return await self.ask(slow, timeout: Self.longTimeout, on: loop).reports
+    }
+
+    /// Returns the reports of the nodes that respond, and the addresses of those that cannot use their stores.
+    func survey(_ addresses: [PeerAddress], on loop: any EventLoop) async -> (
+        reports: [StatusReport], refusing: [PeerAddress]
+    ) {
+        var reports: [StatusReport] = []
+        var refusing: [PeerAddress] = []
+        for (address, answer) in addresses.map({ ($0, self.report(of: $0, timeout: Self.longTimeout, on: loop)) }) {
+            do { reports.append(try await answer.get()) } catch {
+                if error is Waiting { refusing.append(address) }
+            }
+        }
+        return (reports, refusing)
     }
 
     /// Like `ask`, but does not retry slow nodes.
@@ -117,6 +133,8 @@ private final class StatusAsker: ChannelInboundHandler {
         do {
             while let frame = try self.decoder.next() {
                 switch frame {
+                case .helloReply(.refused(let reason)) where reason.contains(WaitingNode.refusalMark):
+                    self.promise.fail(StatusQuestion.Waiting())
                 case .helloReply(let reply):
                     guard let welcome = reply.accepted, self.clusterID == nil || welcome.clusterID == self.clusterID
                     else {

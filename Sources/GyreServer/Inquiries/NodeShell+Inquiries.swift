@@ -78,6 +78,9 @@ extension NodeShell {
         case .report: self.answer(inquiry, then) { (_: ReportQuestion, done) in done(.success(self.reportAnswer)) }
 
         case .links: self.answer(inquiry, then) { (_: LinksQuestion, done) in done(.success(self.linkFaults)) }
+        case .damage: self.answer(inquiry, then) { (_: DamageQuestion, done) in done(.success(self.damageReport)) }
+        case .acceptLoss:
+            self.answer(inquiry, then) { (_: AcceptLossQuestion, done) in done(.success(self.acceptLoss())) }
         case .founding: self.answer(inquiry, then) { (_: FoundingQuestion, done) in done(.success(self.foundingWait)) }
 
         default:

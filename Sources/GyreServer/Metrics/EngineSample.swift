@@ -14,6 +14,8 @@ struct EngineSample: Sendable {
     let room: DiskRoom?
     /// LevelDB's most recent corruption message.
     let damage: String?
+    /// The number of `damaged-N` directories.
+    let setAsideCount: Int
 
     init(_ engine: LevelDBEngine) {
         self.commits = engine.commitFigures
@@ -21,6 +23,7 @@ struct EngineSample: Sendable {
         self.cache = engine.cacheFigures
         self.room = engine.room
         self.damage = engine.damage
+        self.setAsideCount = engine.setAsideCount
     }
 }
 

@@ -16,6 +16,8 @@ struct ServerSample {
     let loopDelay: TimeSpan
     let residentBytes = ProcessFigures.residentBytes
     var storage: EngineSample?
+    /// Whether the node is missing records that its store has lost.
+    var isIncomplete = false
     var spans: (written: UInt64, dropped: UInt64)?
     /// The certificate's expiry time, the time at which renewal is due, and the number of failed renewals. Nil if TLS
     /// is off.
@@ -66,6 +68,8 @@ struct ServerMetrics {
     private let certificateFailures = Gauge(label: "gyre_certificate_renewals_failed")
     private let auditDropped = Counter(label: "gyre_audit_dropped_total")
     private let diskSize = Gauge(label: "gyre_disk_size_bytes")
+    private let storeDamaged = Gauge(label: "gyre_store_damaged")
+    private let damagedDirectories = Gauge(label: "gyre_damaged_directories")
     private let faults = HealthFault.allCases.map { fault in
         (fault: fault, gauge: Gauge(label: "gyre_health_fault", dimensions: [("fault", fault.rawValue)]))
     }
@@ -183,6 +187,8 @@ struct ServerMetrics {
         self.keptBytesMax.record(sample.keptBytesMax)
         self.loopDelay.record(Double(sample.loopDelay.nanoseconds) / 1e9)
         self.memory.record(sample.residentBytes)
+        self.storeDamaged.record(sample.isIncomplete || sample.storage?.damage != nil ? 1 : 0)
+        self.damagedDirectories.record(sample.storage?.setAsideCount ?? 0)
         if let room = sample.storage?.room {
             self.diskFree.record(room.freeBytes)
             self.diskSize.record(room.sizeBytes)

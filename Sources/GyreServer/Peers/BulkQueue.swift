@@ -38,7 +38,7 @@ struct BulkQueue {
     /// Whether a short message must be appended instead of being sent at once.
     func delays(_ message: PeerMessage) -> Bool {
         guard !self.entries.isEmpty || self.takenCount > 0 else { return false }
-        if case .tombstones(.marker) = message { return true }
+        if message.isMarker { return true }
         return !self.subjects.isEmpty && !self.subjects.isDisjoint(with: Self.subjects(of: message))
     }
 

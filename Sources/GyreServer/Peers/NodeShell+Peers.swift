@@ -84,8 +84,10 @@ extension NodeShell {
 
     /// Handles a message that arrived on a peer's inbound connection.
     func receive(_ message: PeerMessage, from node: NodeID) {
-        if case .tombstones(.marker) = message, self.hasSeveralConnections(of: node) {
-            // A later marker belongs to a later round, so it replaces the earlier one.
+        if message.isMarker, self.hasSeveralConnections(of: node) {
+            // A question about gaps is dropped, because its sender repeats it. A later marker of tombstone collection
+            // belongs to a later round, so it replaces the earlier one.
+            guard case .tombstones = message else { return }
             self.delayedMarkers.removeAll { $0.node == node }
             return self.delayedMarkers.append((node, message))
         }

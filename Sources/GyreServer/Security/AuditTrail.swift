@@ -123,7 +123,8 @@ extension AdminRequest {
             .ring(.replicas), .access(.setMode), .access(.change):
             true
         case .inquire(let inquiry):
-            [.changeSettings, .userTable, .changeRegions, .strictRedisOn, .strictRedisOff].contains(inquiry.topic)
+            [.changeSettings, .userTable, .changeRegions, .strictRedisOn, .strictRedisOff, .acceptLoss].contains(
+                inquiry.topic)
         case .relay(_, let request): request.isChange
         case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .ring(.report), .compare, .cut,
             .moment,

@@ -45,6 +45,7 @@ extension TraceHash {
         case .corruptRecord(let token): self.record(25, token.rawValue)
         case .healed(let token): self.record(26, token.rawValue)
         case .refilled: self.record(27)
+        case .gapsClosed: self.record(47)
         case .dotClash(let token): self.record(28, token.rawValue)
         case .duplicateIdentity(let address): self.record(29, StableHash.xxh3(address.description))
         case .diskIsBehind: self.record(30)

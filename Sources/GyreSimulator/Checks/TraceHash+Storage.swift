@@ -24,8 +24,9 @@ extension TraceHash {
             }
         case .changes(_, let request): self.record(request)
         case .figures: self.record(67)
-        case .checkpoint(_, let trees):
+        case .checkpoint(_, .add(let trees)):
             for tree in trees { self.record(68, StableHash.xxh3(tree)) }
+        case .checkpoint: self.record(68)
         case .hint(_, let request): self.record(request)
         case .list(_, let range):
             self.record(69, range.after.word, UInt64(range.countMax), UInt64(range.bytesMax))
@@ -137,6 +138,7 @@ extension ListShape {
         case .heads: 1
         case .brief: 2
         case .records: 3
+        case .unverifiedHeads: 4
         }
     }
 }

@@ -213,6 +213,17 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case backupWithoutPrepared
     /// A backup leaves out hints.
     case backupWithoutHints
+    /// A salvage leaves an outdated record in the store.
+    case keepSuspects
+    /// A salvage records no gap.
+    case forgetGap
+    /// A gap closes after one attempt to fetch it, whoever has answered.
+    case closeGapEarly
+    /// A node keeps its author ID after a salvage.
+    case keepAuthor
+
+    /// Whether the bug concerns salvaged stores.
+    package var isOfSalvage: Bool { [.keepSuspects, .forgetGap, .closeGapEarly, .keepAuthor].contains(self) }
 
     /// Whether the bug concerns backups, and so requires the backup workload.
     package var isOfBackups: Bool {

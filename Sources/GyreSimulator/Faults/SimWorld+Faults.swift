@@ -50,11 +50,15 @@ extension SimWorld {
         }
     }
 
-    /// Corrupts a record or destroys a whole disk. A run damages only one node, and destroys its disk at most once.
+    /// Damages tables, corrupts a record or destroys a whole disk. The last two strike only one node of a run.
     private func damageDisk() throws(Violation) {
         guard self.nodes.count > 1, !self.plan.hasSingleCopies, !self.hasLostDisk else { return }
+        if self.salvages.isWidespread { return try self.damageTables(at: 0) }
         let index = self.victim ?? Int(self.faultRandom.below(UInt64(self.nodes.count)))
         guard self.nodes[index].role == .member else { return }
+        if self.salvagesStores, self.options.plantedBug != nil || self.faultRandom.chance(1, in: 2) {
+            return try self.damageTables(at: index)
+        }
         guard self.faultRandom.chance(1, in: 3) else { return try self.rot(at: index) }
         try self.loseDisk(of: index)
         self.queue.schedule(.start(node: index), after: .milliseconds(self.faultRandom.within(1...5_000)))
@@ -94,7 +98,31 @@ extension SimWorld {
         let isBehind = self.nodes.contains { other in
             (other.incarnation?.node.membership.record(of: machine.id)?.leased ?? 0) > copy.recovered.counterFloor
         }
-        if isBehind { try self.loseDisk(of: machine.index) } else { machine.disk = copy }
+        guard !isBehind else { return try self.loseDisk(of: machine.index) }
+        machine.restoreCopy()
+    }
+
+    /// Restarts a node whose disk a member has found to be a copy. Like the server, this rebuilds the disk, unless
+    /// another one is a copy too.
+    func onDiskIsBehind(at index: Int) throws(Violation) {
+        guard self.nodes[index].isRolledBack else {
+            throw Violation("membership", "node \(index) wrongly believes that its disk was restored from a copy")
+        }
+        if self.members.contains(where: { $0.index != index && $0.isRolledBack }) {
+            try self.stop(index, losingPower: false)
+            self.nodes[index].disk.keepOutdated()
+            self.renewAuthor(of: self.nodes[index])
+        } else {
+            self.nodes[index].isRolledBack = false
+            try self.loseDisk(of: index)
+        }
+        self.queue.schedule(.start(node: index), after: .milliseconds(100))
+    }
+
+    /// Gives a stopped node a new author ID, as the repair of its store does.
+    func renewAuthor(of machine: SimNode) {
+        let author = machine.id.rawValue & ~0xFFFF_FFFF | self.faultRandom.next() >> 32 | 1
+        machine.disk.setAuthor(NodeID(rawValue: author))
     }
 
     private func rot(at index: Int) throws(Violation) {
@@ -108,16 +136,11 @@ extension SimWorld {
         try self.rot(key, at: index, bit: bit)
     }
 
-    /// Corrupts a node's record of a random strict key, but only if all owners store the same record. The strict
-    /// guarantee does not cover a write that is unconfirmed at the time of a corruption.
+    /// Corrupts a node's record of a random strict key.
     private func rot(oneOf keys: [StrictKey], at index: Int) {
         guard let key = keys.randomElement(using: &self.faultRandom),
-            let record = self.nodes[index].disk.storedBody(key.name)
+            self.nodes[index].disk.storedBody(key.name) != nil, self.allOwners(of: key.name, at: index).count > 1
         else { return }
-        let owners = self.allOwners(of: key.name, at: index)
-        guard owners.count > 1, owners.allSatisfy({ self.nodes[$0].disk.storedBody(key.name) == record }) else {
-            return
-        }
         self.nodes[index].disk.rot(key.name, bit: self.faultRandom.next())
         self.trace?.note("the record of \(key.text) rots on node \(index)")
         self.mark(.recordRotted)

@@ -222,8 +222,11 @@ package final class RedisCluster {
     package func copyDisks() { for node in self.world.nodes.indices { self.world.copyDisk(of: node) } }
 
     /// Replaces the disk of a stopped node with its copy.
-    package func putBackDisk(of node: Int) {
-        if let copy = self.world.nodes[node].copy { self.world.nodes[node].disk = copy }
+    package func putBackDisk(of node: Int) { self.world.nodes[node].restoreCopy() }
+
+    /// Whether a node runs on an outdated copy that it has kept, which only an operator can accept.
+    package func isOutdated(_ node: Int) -> Bool {
+        self.world.nodes[node].incarnation?.node.damage.mayHaveRevived ?? false
     }
 
     /// Restarts all nodes, with `format` if it is given. With `putBack`, they start from the saved copies of their

@@ -45,7 +45,7 @@ extension LinkedRegions {
         let world = self.worlds[region]
         for machine in world.members where nodes?.contains(machine.index) ?? true {
             try world.stop(machine.index, losingPower: false)
-            machine.disk = machine.copy ?? machine.disk
+            machine.restoreCopy()
         }
         try self.start(region)
     }

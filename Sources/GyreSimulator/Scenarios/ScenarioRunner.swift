@@ -50,7 +50,7 @@ struct Told {
     /// Records an event that a node reported.
     mutating func onEvent(_ event: NodeEvent, of index: Int) {
         switch event {
-        case .corruptRecord, .healed, .refilled:
+        case .corruptRecord, .healed, .refilled, .gapsClosed:
             guard !self.events.contains(where: { $0.node == index && $0.event == event }) else { return }
             self.events.append((index, event))
         case .clock, .clocksDisagree:

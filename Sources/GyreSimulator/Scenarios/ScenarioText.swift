@@ -137,6 +137,7 @@ extension ScenarioStage {
                 case .corruptRecord(let token): "found \(self.key(of: token)) rotten"
                 case .healed(let token): "healed \(self.key(of: token))"
                 case .refilled: "made up for its lost disk"
+                case .gapsClosed: "closed its gaps"
                 case .normal, .member, .ring, .dotClash, .duplicateIdentity, .diskIsBehind, .left, .drained, .slow,
                     .clock, .clocksDisagree, .diskFull, .strictRedis, .keptStrict, .linkChanged, .accessMode, .user,
                     .health,

@@ -92,6 +92,43 @@ struct SimDisk: Sendable {
     /// Silently removes the record of `name`.
     mutating func lose(_ name: ObjectName) { self.remove(name) }
 
+    /// Removes the record and the hints of `name` from an idle disk without a trace. Returns whether there were hints.
+    mutating func loseRecordAndHints(of name: ObjectName) -> Bool {
+        let places = self.engine.allPlaces.filter { $0.name == name }
+        for place in places { self.engine.set(place, to: nil) }
+        return places.contains { $0.target != nil }
+    }
+
+    /// Puts suspects back without a trace, for the injected bug `keepSuspects`.
+    mutating func restore(_ suspects: [SuspectRecord]) {
+        for suspect in suspects { self.engine.set(RecordPlace(suspect.name), to: suspect.record) }
+    }
+
+    /// Stores what the server leaves for a node that keeps an outdated copy.
+    mutating func keepOutdated() {
+        let recovered = self.engine.recovered
+        var gaps = recovered.gaps
+        gaps.mustCompareAll = true
+        gaps.mayHaveRevived = true
+        self.engine.set(.gaps, to: gaps.body)
+        if let ceiling = recovered.ballots?.peekInteger(as: UInt64.self) {
+            self.engine.set(.ballots, to: ByteBuffer(integer: ceiling + 1 << 32))
+        }
+        var replies: [StorageReply] = []
+        let lease = StorageRequest.lease(StorageTag(rawValue: 0), ceiling: recovered.counterFloor + 1 << 32)
+        self.engine.stage([lease], into: &replies)
+        self.engine.sync()
+    }
+
+    /// Stores what a salvage leaves for the node.
+    mutating func finishSalvage(_ gaps: GapDocument, suspects: [SuspectRecord], losingTrees: Bool) {
+        self.engine.addSuspects(suspects)
+        self.engine.set(.gaps, to: gaps.body)
+        if losingTrees { self.engine.loseTrees() }
+    }
+
+    mutating func setAuthor(_ author: NodeID) { self.engine.set(.author, to: ByteBuffer(integer: author.rawValue)) }
+
     /// Flips one bit in the record of `name`.
     mutating func rot(_ name: ObjectName, bit: UInt64) {
         self.beforeRot[name] = self.siblings(name)

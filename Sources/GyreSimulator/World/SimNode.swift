@@ -44,6 +44,8 @@ final class SimNode {
     /// A saved copy of the disk. If `isPutBack` is set, it replaces the disk at the next start.
     var copy: SimDisk?
     var isPutBack = false
+    /// Whether the node runs on that copy.
+    var isRolledBack = false
     /// The running process, or nil while the node is down.
     var incarnation: Incarnation?
     /// Counts the incarnations, so that an event for an earlier one is not delivered to a later one.
@@ -100,6 +102,13 @@ final class SimNode {
         self.disk = disk
         self.wallOffset = wallOffset
         self.randomRoot = random
+    }
+
+    /// Replaces the disk with its saved copy, if there is one.
+    func restoreCopy() {
+        guard let copy = self.copy else { return }
+        self.disk = copy
+        self.isRolledBack = true
     }
 
     /// Replaces the lost disk, and gives the machine a new identity that replaces the old one.

@@ -32,7 +32,11 @@ extension SimWorld {
     }
 
     /// The number of copies of a key that may have been lost or corrupted.
-    func lostCopies(_ key: Int) -> Int { self.hasLostDisk || self.rotted.contains(key) ? 1 : 0 }
+    func lostCopies(_ key: Int) -> Int {
+        max(
+            self.hasLostDisk || self.rotted.contains(key) ? 1 : 0,
+            self.salvages.losers[self.workload.names[key]]?.count ?? 0)
+    }
 
     /// The number of copies that must exist when a write with `acks` acknowledgments is reported. It can be lower than
     /// `acks`, because a disk may have been lost, or N lowered, before a late or repeated response.
@@ -51,7 +55,7 @@ extension SimWorld {
         var others = self.nodes.filter { $0.index != index }.flatMap { $0.disk.knowledge(name) }
         if !withHints { others += known.dropFirst() }
         for write in try self.oracle.onRecordLost(key: key, at: index, lost: lost, others: others) {
-            if let copies = self.acknowledgedCopies[write], copies > 1 {
+            if let copies = self.acknowledgedCopies[write], copies > max(1, self.lostCopies(key)) {
                 throw Violation(
                     "INV 1",
                     "write \(write) was acknowledged as stored on \(copies) disks, but was lost with a single disk")

@@ -111,6 +111,7 @@ final class SimWorld {
     var handedOver: [Int: Int] = [:]
     /// The keys whose records were corrupted on the disk of `victim`.
     var rotted: Set<Int> = []
+    var salvages = SimSalvages()
     /// Whether `victim` has lost its whole disk.
     var hasLostDisk = false
     /// The messages that an injected bug has redirected.
@@ -284,6 +285,10 @@ final class SimWorld {
             recovered.mayHaveForgotten = true
             recovered.isAuthorUnused = true
         }
+        if self.salvages.awaitingStart.remove(index) != nil {
+            recovered.mayHaveForgotten = true
+            recovered.isAuthorUnused = true
+        }
         // Make the node keep its author ID. With a new ID, reissued dots would not clash, which would hide the injected
         // bugs that reissue them.
         if self.options.plantedBug != nil { recovered.isAuthorUnused = true }
@@ -320,10 +325,12 @@ final class SimWorld {
         } catch {
             throw Violation("start", "node \(index) rejected its own settings: \(error)")
         }
+        if self.options.plantedBug == nil { try self.checkRecoveredTrees(of: machine) }
         self.effects.removeAll(keepingCapacity: true)
         machine.incarnation?.node.start(at: machine.clocks(at: self.queue.now), into: &self.effects)
         try self.carryOut(self.effects, of: index)
         self.queue.schedule(.tick(node: index, incarnation: machine.incarnationNumber), after: Self.tickInterval)
+        if self.options.plantedBug == .closeGapEarly { try self.feed(index, .acceptLoss) }
     }
 
     /// Stops a node immediately. With `losingPower`, its disk may also lose unsynced writes.
@@ -457,11 +464,11 @@ final class SimWorld {
             throw Violation("INV 3", "node \(index) found two different values with the same dot at token \(token)")
         case .duplicateIdentity(let address):
             throw Violation("membership", "node \(index) wrongly believes that \(address) uses its identity")
-        case .diskIsBehind:
-            throw Violation("membership", "node \(index) wrongly believes that its disk was restored from a copy")
+        case .diskIsBehind: try self.onDiskIsBehind(at: index)
         case .corruptRecord: self.mark(.corruptFound)
         case .healed: self.mark(.corruptHealed)
         case .refilled: self.mark(.diskRefilled)
+        case .gapsClosed: self.mark(.gapsClosed)
         case .clock(_, _, let ahead): if ahead != nil { self.mark(.clockNamed) }
         case .health(let health): if health.fault != nil { self.mark(.healthFaultReported) }
         case .changed(let change): self.nodes[index].incarnation?.redis?.service.onChange(change)

@@ -20,6 +20,7 @@ extension SimulationPlan {
         options.exchange.comparesMissedWrites = self.comparesMissedWrites
         options.exchange.batchMax = 4
         options.trees.scanCountMax = 4
+        options.trees.logBytesMax = 16 << 10
         options.trees.scrubPeriod = .seconds(60)
         options.ringChange = self.ringChange
         options.ringChange.removeMax = 3

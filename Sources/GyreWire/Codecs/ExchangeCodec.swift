@@ -188,6 +188,9 @@ extension ExchangeAnswer {
 /// - 2 counts: u64 ID, repair counts, flag finished
 /// - 3 cancel: u64 ID
 /// - 4 missed: node, u32 partition
+/// - 5 ask gaps: u64 tag, u64 first token, u64 last token
+/// - 6 gaps: u64 tag, varint count (≤ 16), then that many u64
+/// - 7 stored lease: u64
 extension RepairMessage {
     private enum Kind {
         // On the wire; never renumber.
@@ -195,6 +198,9 @@ extension RepairMessage {
         static let counts: UInt8 = 2
         static let cancel: UInt8 = 3
         static let missed: UInt8 = 4
+        static let askGaps: UInt8 = 5
+        static let gaps: UInt8 = 6
+        static let storedLease: UInt8 = 7
     }
 
     /// Appends the kind, followed by its fields.
@@ -215,6 +221,17 @@ extension RepairMessage {
             buffer.writeInteger(Kind.missed)
             try buffer.writeNode(owner)
             buffer.writeInteger(partition)
+        case .askGaps(let tag, let first, let last):
+            buffer.writeInteger(Kind.askGaps)
+            for word in [tag, first.rawValue, last.rawValue] { buffer.writeInteger(word) }
+        case .gaps(let tag, let words):
+            buffer.writeInteger(Kind.gaps)
+            buffer.writeInteger(tag)
+            try buffer.writeCount(words.count, countMax: Self.gapWords)
+            for word in words { buffer.writeInteger(word) }
+        case .storedLease(let number):
+            buffer.writeInteger(Kind.storedLease)
+            buffer.writeInteger(number)
         }
     }
 
@@ -230,6 +247,18 @@ extension RepairMessage {
         case Kind.missed:
             let owner = try buffer.readNode()
             self = .missed(owner: owner, partition: try buffer.readFixed())
+        case Kind.askGaps:
+            let tag = try buffer.readFixed(as: UInt64.self)
+            let first = Token(rawValue: try buffer.readFixed())
+            self = .askGaps(tag: tag, first: first, last: Token(rawValue: try buffer.readFixed()))
+        case Kind.gaps:
+            let tag = try buffer.readFixed(as: UInt64.self)
+            var words: [UInt64] = []
+            for _ in 0..<(try buffer.readCount(countMax: Self.gapWords, elementBytesMin: 8)) {
+                words.append(try buffer.readFixed())
+            }
+            self = .gaps(tag: tag, words: words)
+        case Kind.storedLease: self = .storedLease(try buffer.readFixed())
         default: throw .invalid(field: "repair message")
         }
     }

@@ -25,6 +25,9 @@ extension PeerMessage {
             let request = ClientRequest.write(write).delegable(false)
             return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, request).downgraded(to: format)
         case .repair(.missed) where format < .safeguards: return nil
+        case .repair(.askGaps) where format < .gaps, .repair(.gaps) where format < .gaps,
+            .repair(.storedLease) where format < .gaps:
+            return nil
         case .forward(let tag, let milliseconds, .admin(.relay(_, let request)))
         where format < .inquiries:
             if case .inquire = request { return nil }

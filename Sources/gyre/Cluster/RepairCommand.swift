@@ -26,13 +26,23 @@ struct RepairCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Option(help: "Repair only the keys in this bucket.") var bucket: String?
     @Option(help: "Repair only this partition (numbered from 0).") var partition: UInt32?
-    @Option(help: "Run only the comparisons that involve this node (name or node ID).") var nodeName: String?
+    @Option(help: "Run only the comparisons that involve this node, or accept only its loss (name or node ID).")
+    var nodeName: String?
     @Flag(help: "Count the differences without repairing them.") var dryRun = false
     @Flag(help: "Show progress until the repair finishes, then print a summary.") var wait = false
     @Option(help: "Show the progress of the repair with this ID until it finishes.") var watch: String?
     @Option(help: "Stop the repair with this ID. Keys that are already repaired stay repaired.") var cancel: String?
 
+    @Flag(help: "Give up the data that damaged nodes cannot recover, and continue with the copies that remain.")
+    var acceptLoss = false
+
     func validate() throws {
+        if self.acceptLoss,
+            self.bucket != nil || self.partition != nil || self.watch != nil || self.cancel != nil || self.dryRun
+        {
+            throw ValidationError(
+                "--accept-loss cannot be used with --bucket, --partition, --dry-run, --watch or --cancel")
+        }
         guard self.watch == nil || self.cancel == nil else {
             throw ValidationError("--watch and --cancel cannot be used together")
         }
@@ -47,6 +57,7 @@ struct RepairCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        if self.acceptLoss { return try await LossAcceptance(cluster: self.cluster, nodeName: self.nodeName).run() }
         try await self.cluster.withClient { client in
             if let text = self.cancel {
                 let stopped = try await client.cancelRepair(try RepairID(text: text))

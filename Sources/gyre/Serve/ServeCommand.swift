@@ -91,6 +91,11 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(help: "Duration of one scrub, a background pass that checks all data for corruption. Default: 24h.")
     var scrub: String?
     @Option(
+        help:
+            "Repair a damaged store automatically, keeping what is replaced in DATA/damaged-N: on or off. Default: on.",
+        completion: .list(["on", "off"]))
+    var autoRepair: String?
+    @Option(
         help: "With on, the cluster keeps its data format, so that you can roll back an upgrade. Default: off.",
         completion: .list(["on", "off"]))
     var holdFormat: String?
@@ -239,87 +244,11 @@ struct ServeCommand: AsyncParsableCommand {
     }
 
     /// The settings of the HTTP listener and the trace file.
-    private struct Listeners {
+    struct Listeners {
         var http: PeerAddress?
         var httpHosts: [String] = []
         var traceFile: String?
         var traceFileBytesMax = 64 << 20
-    }
-
-    private static func serve(_ options: ServerOptions, _ listeners: Listeners, _ level: Logger.Level) async throws {
-        var log = Logger(label: "gyre", factory: StandardStreams.makeLogHandler)
-        log.logLevel = level
-        log = log.live
-        // Without this, the allocator returns unused memory to the system only while the process is active.
-        Allocator.returnUnusedMemoryInBackground()
-        // The metrics backend must be installed before the node creates its metrics.
-        let exporter = listeners.http.map { _ in PrometheusExporter() }
-        if let exporter { MetricsSystem.bootstrap(exporter) }
-        let tracer = try Self.makeTracer(listeners, options)
-        let hosts = HostNames(allowed: listeners.httpHosts, dataDirectory: options.dataDirectory)
-        let server: GyreServer
-        do throws(ServerError) {
-            if let address = listeners.http { try HTTPListener.check(address) }
-            hosts.noteDirectory()
-            server = try await GyreServer.start(options, tracer: tracer, log: log)
-            hosts.noteDirectory()
-        } catch { throw Self.failure(error) }
-        if !Allocator.isJemalloc {
-            log.warning(
-                """
-                this binary was built without jemalloc, so the node is slower and may not release unused memory; \
-                for production, build it with cluster/build
-                """)
-        }
-        var http: HTTPListener?
-        if let address = listeners.http {
-            do throws(ServerError) {
-                http = try await HTTPListener.start(server, on: address, hosts: hosts, exporter: exporter, log: log)
-            } catch {
-                try? await server.stop()
-                throw Self.failure(error)
-            }
-        }
-        // The tracer starts first and stops last, so that it records the final spans of the other services. A node that
-        // has left the cluster stops by itself, which is not a failure.
-        let all: [any Service] = (tracer.map { [$0] } ?? []) + server.services(listeners: http.map { [$0] } ?? [])
-        let services = all.map { service in
-            ServiceGroupConfiguration.ServiceConfiguration(
-                service: service, successTerminationBehavior: .gracefullyShutdownGroup)
-        }
-        // The service group's routine log lines would only duplicate the node's.
-        let group = ServiceGroup(
-            configuration: ServiceGroupConfiguration(services: services, logger: log.quiet(below: .error)))
-        let signals = await StopSignals { _ in await group.triggerGracefulShutdown() }
-        let reload = ReloadSignal(server)
-        defer {
-            signals.cancel()
-            reload.cancel()
-        }
-        StandardStreams.writeLine(
-            "ready name=\(options.name) node=\(server.node) listen=\(server.listen)"
-                + " http=\(http?.address.description ?? "-") resp=\(server.resp?.description ?? "-")")
-        do {
-            try await group.run()
-        } catch let error as ServerError {
-            throw Self.failure(error)
-        }
-        log.info("stopped", metadata: ["name": "\(options.name)"])
-    }
-
-    private static func makeTracer(_ listeners: Listeners, _ options: ServerOptions) throws -> FileTracer? {
-        guard let path = listeners.traceFile else { return nil }
-        let node = TracedNode(name: options.name, cluster: options.cluster, version: gyreVersion)
-        do throws(TraceFileError) {
-            return try FileTracer(path: path, bytesMax: listeners.traceFileBytesMax, node: node)
-        } catch { throw CommandFailure(.inputOutput, "\(error)") }
-    }
-
-    private static func failure(_ error: ServerError) -> CommandFailure {
-        switch error {
-        case .invalidOption(let text): CommandFailure(.usage, text)
-        case .cannotListen(let text), .storage(let text), .refused(let text): CommandFailure(.inputOutput, text)
-        }
     }
 
     /// Reads the limits on memory, cache size and I/O threads.
@@ -481,6 +410,7 @@ struct ServeCommand: AsyncParsableCommand {
         options.holdsFormat = try settings.isOn(self.holdFormat, "hold-format") ?? false
         options.isRedisStrict = try settings.isOn(self.strictRedis, "strict-redis")
         options.runsScripts = try settings.isOn(self.scripts, "scripts") ?? true
+        options.repairsItself = try settings.isOn(self.autoRepair, "auto-repair") ?? true
         options.sendsEarly = try settings.isOn(self.sendEarly, "send-early") ?? false
         options.changeLogBytes = try settings.bytes(self.changeLog, "change-log") ?? options.changeLogBytes
     }

@@ -7,6 +7,7 @@ import Testing
 @testable import GyreNode
 
 extension FakeHost: CutHost {
+    var hasGaps: Bool { false }
     var canTakeCut: Bool { true }
     var stableRing: CutMessage.RingStamp? { CutMessage.RingStamp(version: 1, hash: 1) }
     var disk: DiskSpace { DiskSpace() }

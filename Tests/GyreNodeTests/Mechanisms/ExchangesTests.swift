@@ -8,6 +8,7 @@ import Testing
 @testable import GyreNode
 
 extension FakeHost: ExchangeHost {
+    func hasGap(in partition: Int) -> Bool { false }
     var inFlight: Int { 0 }
     var lastTick: Instant { self.now.instant }
     var mustDelayTransfer: Bool { false }

@@ -37,8 +37,11 @@ struct FakeHost: NodeContext {
     private var work: [DiskWork] = []
     private var requests: [StorageRequest] = []
 
-    init() throws {
-        let records = try (0..<3).map(TestCluster.record)
+    init(format: FormatVersion? = nil) throws {
+        var records = try (0..<3).map(TestCluster.record)
+        if let format {
+            for index in records.indices { records[index].note(format: format, disk: .first) }
+        }
         var options = NodeOptions(quorum: try Quorum(replicas: 3, reads: 2, writes: 2, given: .all), cluster: "test")
         options.partitionCount = 16
         options.exchange.hasRounds = false

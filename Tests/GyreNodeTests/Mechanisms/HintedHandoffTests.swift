@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreRing
 import GyreStorage
@@ -8,6 +9,10 @@ import Testing
 @testable import GyreNode
 
 extension FakeHost: HandoffHost {
+    func withoutExpiredValues(_ record: ByteBuffer, of name: ObjectName) -> ByteBuffer? {
+        RecordRules.collected(record, expiredBefore: self.now.wall, datedSince: nil, retires: false, name: name)
+    }
+
     var ringGeneration: UInt64 { 1 }
 
     func allOwners(of token: Token) -> [NodeID] { [self.me] + self.peers }
@@ -70,6 +75,34 @@ extension FakeHost: HandoffHost {
         #expect(!self.handoff.hasUndeliveredWrites)
         let nextAuthor = self.handoff.fallbackAuthor(for: self.target, &self.host)
         #expect(nextAuthor != author)
+    }
+
+    @Test(arguments: [true, false])
+    func anExpiredValueInAHintBecomesATombstoneThatIsDelivered(isAwayForLong: Bool) throws {
+        var siblings = Siblings()
+        let version = Version(
+            dot: Dot(node: self.host.me, counter: 1), time: .zero, expiry: WallTime(milliseconds: 1), metadata: .none,
+            value: ByteBuffer(string: "session"))
+        siblings.put(version, seen: .overwrite)
+        self.host.unreachable = [self.target]
+        self.handoff.noteMissed(siblings.encoded, of: self.name, by: self.target, &self.host)
+        for _ in 0..<3 { try self.tick(after: isAwayForLong ? self.host.options.deletion.expiryDelay : .zero) }
+        let stored = self.host.testDisk.engine.hints(for: self.target).map(\.stored)
+        guard case .present(let hint)? = stored.first else {
+ Issue.record("the hint is gone")
+ return
+ }
+        #expect(hint.versionCount == (isAwayForLong ? 0 : 1))
+
+        self.host.unreachable = []
+        try self.tick()
+        guard case .replicate(_, _, let record, _, _)? = self.host.sent.first?.message else {
+ Issue.record("the hint was not delivered")
+ return
+ }
+        let delivered = try Siblings(encoded: record)
+        #expect(delivered.versions.isEmpty)
+        #expect(delivered.context == siblings.context)
     }
 
     @Test func aRefusedHintLeadsToAComparison() throws {

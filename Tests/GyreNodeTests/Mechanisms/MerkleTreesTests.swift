@@ -8,8 +8,7 @@ import Testing
 
 extension FakeHost: TreeHost {
     func nextUncountedLeaf(skipping damaged: Set<Int>) -> LeafID? { nil }
-    func countKeys(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, treeWasWrong: Bool) {}
-    func noteDamagedStore() {}
+    func noteScanned(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, corrected: LeafSet) {}
 }
 
 @Suite final class MerkleTreesTests {
@@ -29,6 +28,12 @@ extension FakeHost: TreeHost {
         self.name = name
         self.partition = host.forest.shape.partition(of: name.token)
         self.change = try #require(change)
+    }
+
+    private var withoutTrees: RecoveredState {
+        var recovered = self.host.testDisk.engine.recovered
+        recovered.trees = RecoveredTrees()
+        return recovered
     }
 
     private func makeTrees(_ recovered: RecoveredState) -> MerkleTrees<FakeHost> {
@@ -51,7 +56,7 @@ extension FakeHost: TreeHost {
     @Test func aScanBuildsTheTreeThatTheChangesGive() throws {
         let followed = self.makeTrees(RecoveredState())
         followed.apply(self.change, of: self.name)
-        let scanned = self.makeTrees(self.host.testDisk.engine.recovered)
+        let scanned = self.makeTrees(self.withoutTrees)
         #expect(scanned.root(of: self.partition) == nil)
         try self.scan(scanned)
         #expect(scanned.root(of: self.partition) == followed.root(of: self.partition))
@@ -71,7 +76,7 @@ extension FakeHost: TreeHost {
 
     @Test func aDamagedPartitionGetsNoTree() throws {
         self.host.testDisk.refuses = { _ in true }
-        let trees = self.makeTrees(self.host.testDisk.engine.recovered)
+        let trees = self.makeTrees(self.withoutTrees)
         try self.scan(trees)
         #expect(trees.isDamaged(self.partition))
         #expect(trees.root(of: self.partition) == nil)

@@ -16,6 +16,8 @@ tests:
       - { series: 'gyre_disk_free_bytes{instance="a"}', values: "14x150" }
       - { series: 'gyre_disk_size_bytes{instance="a"}', values: "100x150" }
       - { series: 'gyre_corrupt_records_total{instance="a"}', values: "0+1x150" }
+      - { series: 'gyre_store_damaged{instance="a"}', values: "1x150" }
+      - { series: 'gyre_damaged_directories{instance="a"}', values: "1x150" }
       - { series: 'gyre_storage_stalls_total{instance="a"}', values: "0+1x150" }
       - { series: 'gyre_event_loop_delay_seconds{instance="a"}', values: "0.2x150" }
       - { series: 'gyre_siblings_bucket{instance="a",le="8"}', values: "0+90x150" }
@@ -35,6 +37,8 @@ tests:
           - { labels: '{alertname="GyreDiskFillsUp"}', value: 1 }
           - { labels: '{alertname="GyreDiskFull"}', value: 1 }
           - { labels: '{alertname="GyreDiskDamaged"}', value: 1 }
+          - { labels: '{alertname="GyreStoreIncomplete"}', value: 1 }
+          - { labels: '{alertname="GyreStoreWasRepaired"}', value: 1 }
           - { labels: '{alertname="GyreDiskSlow"}', value: 1 }
           - { labels: '{alertname="GyreLoopLate"}', value: 1 }
           - { labels: '{alertname="GyreSiblingsPileUp"}', value: 1 }
@@ -54,6 +58,8 @@ tests:
       - { series: 'gyre_disk_free_bytes{instance="a"}', values: "15x150" }
       - { series: 'gyre_disk_size_bytes{instance="a"}', values: "100x150" }
       - { series: 'gyre_corrupt_records_total{instance="a"}', values: "7x150" }
+      - { series: 'gyre_store_damaged{instance="a"}', values: "0x150" }
+      - { series: 'gyre_damaged_directories{instance="a"}', values: "0x150" }
       - { series: 'gyre_storage_stalls_total{instance="a"}', values: "7x150" }
       - { series: 'gyre_event_loop_delay_seconds{instance="a"}', values: "0.1x150" }
       - { series: 'gyre_siblings_bucket{instance="a",le="8"}', values: "0+100x150" }

@@ -298,3 +298,23 @@ def test_format_25_cluster_keeps_its_values_and_its_disk_format(cluster):
         assert client("EXISTS", "stale", "brief") == 0
         assert add_to_ledger(client) == [count] * 3
     assert {disk_format(node.data) for node in nodes} == {recorded_format}, "a rollback must stay possible"
+
+
+def test_format_26_trees_are_used_and_then_survive_a_crash(cluster):
+    data = extract("format26", cluster.directory)
+    node = serve(cluster, data)
+
+    def counters():
+        return node.json("status")["nodes"][0]["counters"]
+
+    check_every_type(node.client())
+    keys = node.client()("DBSIZE")
+    # The scrub reads one of the eight partitions at each start.
+    assert counters()["objects_scanned"] < keys
+    assert node.client()("SET", "new", "value") == "OK"
+    node.restart(signal.SIGKILL)
+    assert node.client()("DBSIZE") == keys + 1
+    assert counters()["objects_scanned"] < keys
+    assert counters()["checkpoints_refused"] == 0
+    check_every_type(node.client())
+    assert disk_format(data) == DISK_FORMAT

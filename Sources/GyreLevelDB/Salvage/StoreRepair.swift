@@ -1,0 +1,294 @@
+import Glibc
+import GyreStorage
+import GyreSystem
+import NIOCore
+
+/// Why a store could not be made ready to open.
+enum StoreRepairError: Error {
+    /// The store has lost something that a salvage cannot make up for. The text names the cause.
+    case unusable(String)
+    case failed(StorageFailure)
+}
+
+/// What was done to a store before it was opened.
+package enum StoreRepairEvent: Hashable, Sendable {
+    /// The file `CURRENT` was missing or wrong, and was written again.
+    case restoredCurrent
+    /// Damaged tables were replaced. The originals are in the directory `keptIn`.
+    case salvaged(tables: [String], keptIn: String)
+    /// The store was opened with what is readable, as an operator has requested.
+    case acceptedLoss(keptIn: String)
+    /// The store was kept although it is an outdated copy.
+    case keptOutdated
+    /// The damaged tables remain, because the salvage failed.
+    case postponed(reason: String)
+}
+
+/// Checks a store's files at startup, and repairs what it can (docs/internals/damage.md#salvage).
+struct StoreRepair {
+    /// After this many salvages within an hour, all tables are verified and salvaged together.
+    private static let salvagesPerHour = 3
+    /// The directory into which LevelDB moves files when it recreates the manifest.
+    private static let lostDirectory = "lost"
+
+    private let store: String
+    private let options: LevelDBOptions
+    private let notes: StoreNotes
+    private let setAside: SetAside
+    private(set) var events: [StoreRepairEvent] = []
+
+    init(directory: String, options: LevelDBOptions) {
+        self.store = directory + "/store"
+        self.options = options
+        self.notes = StoreNotes(store: self.store)
+        self.setAside = SetAside(in: directory)
+    }
+
+    /// Whether automatic repair is on and has not failed.
+    var isEnabled: Bool {
+        self.options.repairsItself && !self.events.contains { if case .postponed = $0 { true } else { false } }
+    }
+
+    /// Whether a salvage is worth attempting.
+    var maySalvage: Bool { self.isEnabled && self.notes.has(.damagedTables) }
+
+    /// Makes an existing store ready to open. `beforeGaps` is called before a change that older programs must not see.
+    mutating func run(beforeGaps: () throws(FileError) -> Void) throws(StoreRepairError) {
+        if self.notes.has(.plan) { try self.execute(try self.storedPlan()) }
+        if self.notes.has(.acceptLoss) { try self.acceptLoss() }
+        let manifest = try self.checkFiles()
+        if self.maySalvage {
+            do {
+                try self.salvage(manifest, acceptsLoss: false, beforeGaps: beforeGaps)
+            } catch .failed(let failure) where !self.notes.has(.plan) {
+                self.events.append(.postponed(reason: failure.description))
+            }
+        }
+        if self.notes.has(.keepOutdated) {
+            try self.keepOutdated()
+            try self.files { () throws(FileError) in
+                try self.notes.remove(.behind)
+                try self.notes.remove(.keepOutdated)
+            }
+            self.events.append(.keptOutdated)
+        }
+    }
+
+    private func files<Result>(_ body: () throws(FileError) -> Result) throws(StoreRepairError) -> Result {
+        do { return try body() } catch { throw .failed(StorageFailure("\(error)")) }
+    }
+
+    private func read(_ name: String) throws(StoreRepairError) -> [UInt8]? {
+        try self.files { () throws(FileError) in try Files.readAll("\(self.store)/\(name)") }
+    }
+
+    private func open(_ mode: LevelDB.Mode) throws(StoreRepairError) -> LevelDBEngine {
+        do { return try LevelDBEngine(surveying: self.store, options: self.options, mode) } catch {
+            throw error.isCorruption ? .unusable(error.description) : .failed(error)
+        }
+    }
+
+    // MARK: - The files
+
+    /// Verifies that the manifest is intact and that the files it names exist. Missing tables become damaged ones.
+    private mutating func checkFiles(requiresLog: Bool = true) throws(StoreRepairError) -> Manifest {
+        let names = Files.names(inDirectory: self.store)
+        let name = try self.manifestName(among: names)
+        guard let manifest = try self.read(name).flatMap(Manifest.init) else { throw .unusable("\(name) is damaged") }
+        let tables = Manifest.numbers(".ldb", among: names)
+        let missing = Set(manifest.tables.keys).subtracting(tables)
+        let hasOthers = !tables.isSubset(of: manifest.tables.keys)
+        let lacksLog =
+            manifest.logNumber > 0 && !Manifest.numbers(".log", among: names).contains(manifest.logNumber)
+            && !self.notes.numbers(in: .emptyLog).contains(manifest.logNumber)
+        // Files that have been replaced by others show that the manifest has lost its last edits.
+        if hasOthers, !missing.isEmpty || lacksLog { throw .unusable("\(name) does not match the store's files") }
+        if lacksLog, requiresLog {
+            throw .unusable("the log \(Manifest.fileName(manifest.logNumber, ".log")) is missing")
+        }
+        let sizes = manifest.tables.filter { Files.size(self.tablePath($0.key)) != UInt64($0.value.bytes) }
+        try self.files { () throws(FileError) in
+            try self.notes.addDamagedTables(Set(sizes.keys))
+            // LevelDB refuses to open without the file, but treats an empty one as damaged.
+            for number in missing { try AtomicFile.write([], to: self.tablePath(number), mode: 0o644) }
+        }
+        return manifest
+    }
+
+    private mutating func manifestName(among names: [String]) throws(StoreRepairError) -> String {
+        let manifests = names.filter { $0.hasPrefix("MANIFEST-") }
+        let current = try self.read("CURRENT")
+        if let name = manifests.first(where: { Array(($0 + "\n").utf8) == current }) { return name }
+        guard !manifests.isEmpty else { throw .unusable("the manifest is missing") }
+        guard manifests.count == 1, self.options.repairsItself || self.notes.has(.acceptLoss) else {
+            throw .unusable("the file CURRENT is missing or damaged")
+        }
+        try self.files { () throws(FileError) in
+            try AtomicFile.write(Array((manifests[0] + "\n").utf8), to: self.store + "/CURRENT", mode: 0o644)
+        }
+        self.events.append(.restoredCurrent)
+        return manifests[0]
+    }
+
+    private func tablePath(_ number: UInt64, _ suffix: String = ".ldb") -> String {
+        "\(self.store)/\(Manifest.fileName(number, suffix))"
+    }
+
+    // MARK: - Salvage
+
+    private mutating func salvage(_ manifest: Manifest, acceptsLoss: Bool, beforeGaps: () throws(FileError) -> Void)
+        throws(StoreRepairError)
+    {
+        var candidates = self.notes.numbers(in: .damagedTables)
+        if acceptsLoss || self.setAside.count(withinSeconds: 3_600) >= Self.salvagesPerHour {
+            candidates.formUnion(manifest.tables.keys)
+        }
+        let number = acceptsLoss ? self.setAside.numbers.last ?? 1 : self.setAside.nextNumber
+        guard let plan = try self.plan(number, candidates, of: manifest, acceptsLoss: acceptsLoss) else {
+            return try self.files { () throws(FileError) in try self.notes.remove(.damagedTables) }
+        }
+        let names = plan.tables.map { Manifest.fileName($0, ".ldb") }
+        self.options.onSalvageStep(.planned)
+        try self.files { () throws(FileError) in
+            try self.setAside.keep(names, of: self.store, in: number)
+            try beforeGaps()
+            self.options.onSalvageStep(.originalsKept)
+            try AtomicFile.write(Array(plan.encoded.readableBytesView), to: self.notes.path(.plan), mode: 0o644)
+        }
+        self.options.onSalvageStep(.planStored)
+        try self.execute(plan)
+    }
+
+    /// Writes the patched copies and returns the plan, or nil if no table is damaged after all.
+    private func plan(_ number: UInt32, _ candidates: Set<UInt64>, of manifest: Manifest, acceptsLoss: Bool)
+        throws(StoreRepairError) -> SalvagePlan?
+    {
+        var examined: Set<UInt64> = []
+        var pending = candidates
+        var tables: [UInt64] = []
+        var ranges: [KeyRange] = []
+        var plan: SalvagePlan?
+        let engine = try self.open(acceptsLoss ? .skippingDamagedLog : .salvaging)
+        // The survey reads other tables too, and may find more damage.
+        repeat {
+            for table in pending.sorted() {
+                guard let known = manifest.tables[table],
+                    let original = try self.read(Manifest.fileName(table, ".ldb")),
+                    let patched = PatchedTable(original, known)
+                else { continue }
+                try self.files { () throws(FileError) in
+                    try AtomicFile.write(patched.bytes, to: self.tablePath(table, ".patched"), mode: 0o644)
+                }
+                tables.append(table)
+                ranges += patched.lostRanges
+            }
+            guard !tables.isEmpty || acceptsLoss else { return nil }
+            examined.formUnion(pending)
+            var survey = Survey(of: engine, lostRanges: ranges, acceptsLoss: acceptsLoss)
+            plan = try survey.makePlan(number: number)
+            pending = engine.database.damagedTables.subtracting(examined)
+        } while !pending.isEmpty
+        // A failed read of a table that is intact now may have hidden suspects from the survey.
+        guard engine.database.damagedTables.isSubset(of: tables) else {
+            throw .failed(StorageFailure("the disk has failed to read a table that it can read at other times"))
+        }
+        plan?.tables = tables
+        return plan
+    }
+
+    private func storedPlan() throws(StoreRepairError) -> SalvagePlan {
+        guard let bytes = try self.read(StoreNotes.Name.plan.rawValue),
+            let plan = try? SalvagePlan(decoding: ByteBuffer(bytes: bytes))
+        else {
+            if self.notes.has(.acceptLoss) { return SalvagePlan() }
+            throw .unusable("the plan of an interrupted salvage is damaged")
+        }
+        return plan
+    }
+
+    private mutating func execute(_ plan: SalvagePlan) throws(StoreRepairError) {
+        try self.files { () throws(FileError) in
+            for table in plan.tables where Files.exists(self.tablePath(table, ".patched")) {
+                guard rename(self.tablePath(table, ".patched"), self.tablePath(table)) == 0 else {
+                    throw FileError("rename", self.tablePath(table, ".patched"))
+                }
+                self.options.onSalvageStep(.tableReplaced)
+            }
+            try Directories.sync(self.store)
+        }
+        try self.write(plan)
+        self.options.onSalvageStep(.written)
+        try self.files { () throws(FileError) in
+            try self.notes.remove(.damagedTables)
+            self.options.onSalvageStep(.noteRemoved)
+            try self.setAside.move(self.notes.path(.plan), to: "plan", in: plan.number)
+        }
+        guard !plan.tables.isEmpty else { return }
+        let names = plan.tables.map { Manifest.fileName($0, ".ldb") }
+        self.events.append(.salvaged(tables: names, keptIn: self.setAside.path(plan.number)))
+    }
+
+    private func write(_ plan: SalvagePlan) throws(StoreRepairError) {
+        let engine = try self.open(self.notes.has(.acceptLoss) ? .skippingDamagedLog : .salvaging)
+        do throws(StorageFailure) {
+            var batch = try WriteBatch()
+            for entry in plan.removals { batch.delete(entry.key) }
+            for entry in plan.additions { batch.put(entry.key, entry.value) }
+            try engine.database.write(batch, isSynced: true)
+        } catch { throw .failed(error) }
+    }
+
+    // MARK: - Decisions of the operator or the cluster
+
+    /// Keeps all files of the store, and then continues with whatever can be read from them.
+    private mutating func acceptLoss() throws(StoreRepairError) {
+        let number = self.setAside.nextNumber
+        let lost = "\(self.store)/\(Self.lostDirectory)"
+        // Value files are changed in place, so a link would not preserve them. They lose nothing here.
+        let names = Files.names(inDirectory: self.store).filter {
+            $0.hasSuffix(".log") || $0.hasPrefix("MANIFEST-") || $0 == "CURRENT"
+        }
+        try self.files { () throws(FileError) in try self.setAside.keep(names, of: self.store, in: number) }
+        let hasManifest = try self.hasUsableManifest()
+        if Files.exists(lost) || !hasManifest {
+            let tables = Files.names(inDirectory: self.store).filter { $0.hasSuffix(".ldb") }
+            try self.files { () throws(FileError) in
+                try self.setAside.keep(tables, of: self.store, in: number)
+                // The directory exists until the compaction has ended, so that an interrupted one is repeated.
+                try Files.makeDirectory(lost)
+            }
+            try self.open(.recreatingManifest).compact()
+            try self.files { () throws(FileError) in try self.setAside.move(lost, to: Self.lostDirectory, in: number) }
+        }
+        // Opening turns the readable part of the log into a table.
+        _ = try self.open(.skippingDamagedLog)
+        try self.salvage(try self.checkFiles(), acceptsLoss: true) {}
+        self.events.append(.acceptedLoss(keptIn: self.setAside.path(number)))
+    }
+
+    private mutating func hasUsableManifest() throws(StoreRepairError) -> Bool {
+        do { _ = try self.checkFiles(requiresLog: false) } catch {
+            guard case .unusable = error else { throw error }
+            return false
+        }
+        return true
+    }
+
+    private func keepOutdated() throws(StoreRepairError) {
+        func plan() throws(StoreRepairError) -> SalvagePlan {
+            var survey = Survey(of: try self.open(.salvaging), lostRanges: [], acceptsLoss: false)
+            return try survey.makePlanForOutdatedStore()
+        }
+        try self.write(try plan())
+    }
+}
+
+/// The points of a salvage after which the disk is in a new state. Tests interrupt it at each.
+package enum SalvageStep: CaseIterable, Sendable {
+    case planned
+    case originalsKept
+    case planStored
+    case tableReplaced
+    case written
+    case noteRemoved
+}

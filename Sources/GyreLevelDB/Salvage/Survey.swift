@@ -1,0 +1,247 @@
+import GyreBase
+import GyreStorage
+import NIOCore
+
+/// Plans a salvage: finds what the lost ranges may have hidden, and what else depends on them
+/// (docs/internals/damage.md#salvage). It reads the damaged store and changes nothing.
+///
+/// An iterator skips damaged blocks, whereas a lookup fails if such a block may contain a newer entry for its key. A key
+/// that the iterator finds but the lookup does not is a *suspect*.
+struct Survey {
+    /// With more suspects than this, the store is rebuilt instead.
+    static let suspectBytesMax = 64 << 20
+    /// The records that the node recomputes or does not need.
+    private static let expendable: Set<NodeRecord> = [
+        .checkpoint, .unsynced, .liveBytes, .unsyncedMarker, .endings, .bucketLeaves, .usage, .scrub,
+    ]
+
+    private let engine: LevelDBEngine
+    private let ranges: [KeyRange]
+    /// Whether an operator has settled for what is readable. Suspect objects and node records are then kept.
+    private let acceptsLoss: Bool
+    private var plan = SalvagePlan()
+    private var removed: Set<ByteBuffer> = []
+    private var suspectBytes = 0
+
+    init(of engine: LevelDBEngine, lostRanges: [KeyRange], acceptsLoss: Bool) {
+        self.engine = engine
+        self.ranges = lostRanges
+        self.acceptsLoss = acceptsLoss
+    }
+
+    /// Returns the plan, without its tables. `number` is that of the salvage.
+    mutating func makePlan(number: UInt32) throws(StoreRepairError) -> SalvagePlan {
+        self.plan.number = number
+        if !self.acceptsLoss { try self.checkNodeRecords() }
+        for range in self.ranges { try self.findSuspects(in: range) }
+        if !self.acceptsLoss, self.hasLost(.transactions) { try self.checkTransactions() }
+        var gaps = try self.lastBody(of: .gaps).flatMap { try? GapDocument(decoding: $0) } ?? GapDocument()
+        let objects = self.ranges.compactMap(\.objectTokens)
+        try self.removeOrphanedRuns(of: objects)
+        if self.acceptsLoss || self.hasLost(.hints), try self.recountHints() { gaps.mustCompareAll = true }
+        if self.acceptsLoss || self.hasLost(.values), self.engine.values.isUsed { try self.restoreValueIndex() }
+        let hasTrees = try self.isTreeLogComplete()
+        if self.acceptsLoss || !hasTrees { self.plan.remove(.checkpoint) }
+        if self.acceptsLoss {
+            gaps.mustCompareAll = true
+            try self.skipLostLeases()
+        } else {
+            gaps.ranges += objects + self.ranges.flatMap(\.journalTokens)
+            if gaps.hasGaps, !gaps.salvages.contains(number) { gaps.salvages.append(number) }
+        }
+        self.plan.set(.gaps, to: gaps.body)
+        // The scrub then runs at full speed, which restores the expiry index and the counts, and finds any other damage.
+        self.plan.remove(.endings)
+        // As after a power failure, the next start takes a new author ID and begins a new run of the change log.
+        self.plan.set(.unsynced, to: ByteBuffer())
+        return self.plan
+    }
+
+    /// Returns the plan for keeping a store that is an outdated copy.
+    mutating func makePlanForOutdatedStore() throws(StoreRepairError) -> SalvagePlan {
+        var gaps = try self.lastBody(of: .gaps).flatMap { try? GapDocument(decoding: $0) } ?? GapDocument()
+        gaps.mustCompareAll = true
+        gaps.mayHaveRevived = true
+        self.plan.set(.gaps, to: gaps.body)
+        self.plan.set(.unsynced, to: ByteBuffer())
+        try self.skipLostLeases()
+        return self.plan
+    }
+
+    private func hasLost(_ table: StorageTable) -> Bool { self.ranges.contains { $0.overlaps(table) } }
+
+    // MARK: - Reading
+
+    private func stored(_ key: ByteBuffer) throws(StoreRepairError) -> LevelDBEngine.StoredValue {
+        do { return try self.engine.stored(key) } catch { throw .failed(error) }
+    }
+
+    /// Calls `body` with the entries from `start` on, as the iterator finds them.
+    private func scan(from start: [UInt8], _ body: (ByteBuffer, ByteBuffer) throws(StoreRepairError) -> ScanStep)
+        throws(StoreRepairError)
+    {
+        var failure: StoreRepairError?
+        do {
+            _ = try self.engine.scan(from: ByteBuffer(bytes: start)) { key, value in
+                do throws(StoreRepairError) { return try body(ByteBuffer(bytes: key), ByteBuffer(bytes: value)) } catch
+                {
+                    failure = error
+                    return .end
+                }
+            }
+        } catch { throw .failed(error) }
+        if let failure { throw failure }
+    }
+
+    /// Calls `body` with the entries of a table that remain after the salvage.
+    private func visit(_ table: StorageTable, _ body: (ByteBuffer, ByteBuffer) -> Void) throws(StoreRepairError) {
+        try self.scan(from: [table.rawValue]) { key, value in
+            guard key.readableBytesView.first == table.rawValue else { return .end }
+            if !self.removed.contains(key) { body(key, value) }
+            return .next
+        }
+    }
+
+    /// The newest readable contents of a node record.
+    private func lastBody(of record: NodeRecord) throws(StoreRepairError) -> ByteBuffer? {
+        var body: ByteBuffer?
+        try self.scan(from: Array(record.key.readableBytesView)) { key, value in
+            if key == record.key { body = try? record.body(value) }
+            return .end
+        }
+        return body
+    }
+
+    // MARK: - Suspects
+
+    private func checkNodeRecords() throws(StoreRepairError) {
+        for record in NodeRecord.allCases where !Self.expendable.contains(record) {
+            guard try self.stored(record.key) == .damaged else { continue }
+            throw .unusable("a damaged table contained the node's own records")
+        }
+    }
+
+    private mutating func findSuspects(in range: KeyRange) throws(StoreRepairError) {
+        var found: [SalvagePlan.Entry] = []
+        var bytes = self.suspectBytes
+        try self.scan(from: range.first) { key, value throws(StoreRepairError) in
+            guard range.contains(key.readableBytesView) else { return .end }
+            guard !self.keepsSuspect(key), try self.stored(key) == .damaged else { return .next }
+            found.append(SalvagePlan.Entry(key: key, value: value))
+            bytes += key.readableBytes + ValuePlace.recordBytes(of: value)
+            guard bytes > Self.suspectBytesMax, !self.acceptsLoss else { return .next }
+            throw .unusable("the damaged tables cast doubt on more than \(Self.suspectBytesMax >> 20) MiB of records")
+        }
+        self.suspectBytes = bytes
+        // The last key may continue in the next block with a deletion, which hides it from the iterator only.
+        let last = ByteBuffer(bytes: range.last)
+        if !self.keepsSuspect(last), try self.stored(last) == .damaged {
+            found.append(SalvagePlan.Entry(key: last, value: ByteBuffer()))
+        }
+        for entry in found where self.removed.insert(entry.key).inserted {
+            self.plan.removals.append(entry)
+            if let suspect = self.suspect(entry) { self.plan.suspects.append(suspect) }
+        }
+    }
+
+    private func keepsSuspect(_ key: ByteBuffer) -> Bool {
+        let table = key.readableBytesView.first.flatMap(StorageTable.init)
+        return self.acceptsLoss && (table == .node || table == .objects || table == .journals)
+    }
+
+    /// The whole record of a suspect object, if it can be read.
+    private func suspect(_ entry: SalvagePlan.Entry) -> SuspectRecord? {
+        guard let name = try? StorageKey.name(from: entry.key),
+            let stored = try? self.engine.record(entry.value, of: name, at: entry.key),
+            case .present(let record)? = try? self.engine.whole(stored, of: name)
+        else { return nil }
+        return SuspectRecord(name: name, record: record.body)
+    }
+
+    // MARK: - What depends on the lost entries
+
+    /// A node that has forgotten a vote must not vote again, so no transaction record may be missing.
+    private func checkTransactions() throws(StoreRepairError) {
+        var count: UInt64 = 0
+        try self.visit(.transactions) { _, _ in count += 1 }
+        guard try self.lastBody(of: .transactionCount)?.peekInteger(as: UInt64.self) != count else { return }
+        throw .unusable("a damaged table may have contained records of open transactions")
+    }
+
+    /// Removes the runs of lost journals, which would otherwise be taken for parts of the recovered ones.
+    private mutating func removeOrphanedRuns(of tokens: [ClosedRange<Token>]) throws(StoreRepairError) {
+        var orphans: [SalvagePlan.Entry] = []
+        for range in tokens {
+            try self.scan(from: [StorageTable.journals.rawValue]) { key, value throws(StoreRepairError) in
+                var rest = key
+                guard rest.readInteger(as: UInt8.self) == StorageTable.journals.rawValue,
+                    let keyBytes = rest.readInteger(as: UInt16.self), let token = rest.peekInteger(as: UInt64.self),
+                    let bucketBytes = rest.getInteger(at: rest.readerIndex + 8, as: UInt8.self),
+                    let name = rest.readSlice(length: 9 + Int(bucketBytes) + Int(keyBytes))
+                else { return .end }
+                guard range.contains(Token(rawValue: token)) else {
+                    let isBefore = token < range.lowerBound.rawValue
+                    guard isBefore || keyBytes < .max else { return .end }
+                    var next = ByteBuffer(integer: StorageTable.journals.rawValue)
+                    next.writeMultipleIntegers(isBefore ? keyBytes : keyBytes + 1, range.lowerBound.rawValue)
+                    return .skip(to: next)
+                }
+                var object = ByteBuffer(integer: StorageTable.objects.rawValue)
+                object.writeImmutableBuffer(name)
+                let stored = try self.stored(object)
+                if stored == .absent || stored == .damaged && !self.acceptsLoss {
+                    orphans.append(SalvagePlan.Entry(key: key, value: value))
+                }
+                return .next
+            }
+        }
+        for entry in orphans where self.removed.insert(entry.key).inserted { self.plan.removals.append(entry) }
+    }
+
+    /// Recomputes the totals of the hints. Returns whether they have changed.
+    private mutating func recountHints() throws(StoreRepairError) -> Bool {
+        let before = try self.lastBody(of: .hintTotals).flatMap { try? HintTotals(decoding: $0) } ?? HintTotals()
+        var totals = HintTotals()
+        try self.visit(.hints) { key, value in
+            guard let target = key.getInteger(at: 1, as: UInt64.self).map(NodeID.init(rawValue:)) else { return }
+            let bytes = key.readableBytes + ValuePlace.recordBytes(of: value)
+            totals.replace(target, old: nil, new: bytes, at: before[target].since)
+        }
+        self.plan.set(.hintTotals, to: totals.body)
+        return totals != before
+    }
+
+    /// Writes the index entries of the value files again. The space of a record without one would be freed.
+    private mutating func restoreValueIndex() throws(StoreRepairError) {
+        var entries: [SalvagePlan.Entry] = []
+        let tokenOffsets: [(StorageTable, Int)] = [(.objects, 1), (.hints, 1 + StorageKey.targetBytes), (.journals, 3)]
+        for (table, offset) in tokenOffsets {
+            try self.visit(table) { key, value in
+                guard let place = ValuePlace(value), let token = key.getInteger(at: offset, as: UInt64.self),
+                    self.acceptsLoss || self.ranges.contains(where: { $0.contains(place.key.readableBytesView) })
+                else { return }
+                var entry = ByteBuffer()
+                entry.writeMultipleIntegers(place.length, token)
+                entries.append(SalvagePlan.Entry(key: place.key, value: entry))
+            }
+        }
+        self.plan.additions += entries
+    }
+
+    /// Whether the stored Merkle trees and their log still describe the store as it was before the damage.
+    private func isTreeLogComplete() throws(StoreRepairError) -> Bool {
+        var trees = RecoveredTrees()
+        guard let log = self.engine.database.storedTreeLog(&trees, excluding: self.removed) else { return false }
+        return try self.stored(log.nextKey) == .absent
+    }
+
+    /// Raises the leases of dots and ballots beyond any that the lost writes can have reserved.
+    private mutating func skipLostLeases() throws(StoreRepairError) {
+        for record in [NodeRecord.lease, .ballots] {
+            let ceiling = try self.lastBody(of: record)?.peekInteger(as: UInt64.self)
+            if ceiling != nil || record == .lease {
+                self.plan.set(record, to: ByteBuffer(integer: (ceiling ?? 0) + 1 << 32))
+            }
+        }
+    }
+}

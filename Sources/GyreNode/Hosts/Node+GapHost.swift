@@ -1,0 +1,82 @@
+package import GyreBase
+import GyreMembership
+import GyreMerkle
+import GyreMessages
+import GyreRing
+import GyreStorage
+
+extension Node: GapHost {
+    var isRingStable: Bool { self.stableRing != nil }
+    var isCheckpointing: Bool { self.checkpoints.isRunning }
+    var freeHeals: Int { self.options.healsMax - self.heals.count }
+
+    func unreliableLeaves(of partition: Int) -> LeafSet { self.trees.unreliableLeaves(of: partition) }
+    func hasEarlierHints(for node: NodeID) -> Bool { self.handoff.hasEarlierHints(for: node) }
+
+    func hasPendingBallotWrites(in tokens: ClosedRange<Token>) -> Bool {
+        !self.ballots.pendingWrites.isEmpty && !self.ballots.pendingWrites.tags(in: tokens).isEmpty
+    }
+
+    mutating func nextTag() -> UInt64 { self.transactions.nextTag() }
+    mutating func survey(_ leaves: LeafSet, of partition: Int) { self.trees.survey(leaves, of: partition) }
+
+    mutating func beginFetch(_ leaves: LeafSet, of partition: Int, from peer: NodeID) -> Bool {
+        self.exchanges.beginFetch(leaves, of: partition, from: peer, &self)
+    }
+
+    mutating func compareAllPartitions() {
+        for member in self.ring.members where member.node != self.me {
+            self.handoff.noteAllMissed(by: member.node, &self)
+        }
+    }
+}
+
+extension Node {
+    /// What the store has lost and not yet recovered.
+    package var damage: DamageSummary { self.gaps.summary(self.trees.shape) }
+
+    /// Whether the store may lack records that the node has acknowledged, or have ones that were deleted.
+    package var isIncomplete: Bool { self.repairs.mustRebuild || self.trees.isSurveying || self.gaps.hasDamage }
+
+    /// Whether the key with this token lies in a gap, where a missing record proves nothing.
+    @inline(__always)
+    package func isInGap(_ token: Token) -> Bool {
+        self.gaps.hasGaps
+            && self.gaps.contains(leaf: self.trees.shape.leaf(of: token), of: self.trees.shape.partition(of: token))
+    }
+
+    mutating func onRepairMessage(from node: NodeID, _ message: RepairMessage) {
+        switch message {
+        case .askGaps(let tag, let first, let last):
+            let partition = self.trees.shape.partition(of: first)
+            guard first <= last, self.trees.shape.partition(of: last) == partition else {
+                self.counters.malformedMessages += 1
+                return
+            }
+            self.answerAfterTransactions(.gaps(node, tag: tag, partition: partition), about: first...last)
+        case .gaps(let tag, let words) where OperationKind(tag: tag) == .heal:
+            self.onHealGatePassed(from: node, tag, isInTime: !words.isEmpty)
+        case .gaps(let tag, let words): self.gaps.onAnswer(from: node, tag, incomplete: LeafSet(words: words), &self)
+        case .storedLease(let number):
+            self.withMembership { membership, _, out in membership.compareLease(remembered: number, into: &out) }
+        case .start, .counts, .cancel, .missed: self.repairs.onMessage(from: node, message, &self)
+        }
+    }
+
+    /// Tells `node` the leaves of a partition that this node cannot vouch for.
+    mutating func tellGaps(of partition: Int, to node: NodeID, tag: UInt64, isLate: Bool) {
+        var leaves = self.gaps.incompleteLeaves(of: partition, self.trees.shape)
+        leaves.formUnion(self.trees.unreliableLeaves(of: partition))
+        let token = self.trees.shape.tokens(of: partition).lowerBound
+        if self.repairs.isRebuilding(partition) || self.isNoMember || self.isForeign(token) { leaves = .all }
+        self.send(node, .repair(.gaps(tag: tag, words: isLate ? [] : leaves.words)))
+    }
+
+    /// Scans the leaves of records whose value file is lost, which finds their keys and heals them.
+    mutating func verify(_ tokens: [Token]) {
+        for token in tokens {
+            let leaf = self.trees.leaf(of: token)
+            self.trees.survey(LeafSet([leaf.leaf]), of: leaf.partition)
+        }
+    }
+}

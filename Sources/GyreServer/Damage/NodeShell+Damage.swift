@@ -1,0 +1,118 @@
+import GyreBase
+import GyreInquiries
+import GyreLevelDB
+import GyreMembership
+import GyreMessages
+import GyreNode
+import GyreStorage
+import Logging
+import NIOCore
+
+/// The shell's part in repairing the store (docs/internals/damage.md).
+struct RepairState {
+    var directory = ""
+    /// Why the node does not restart to repair its store; nil if it does.
+    var obstacle: String? = "this server cannot restart itself"
+    /// Whether the node is stopping in order to start again.
+    var isRestarting = false
+    /// The note that was written last.
+    var note: MembersNote?
+    var hasDamagedTables: () -> Bool = { false }
+}
+
+extension NodeShell {
+    func onAlarm(_ alarm: StoreAlarm) {
+        switch alarm {
+        case .logReplaced:
+            self.log.error(
+                "the write-ahead log was deleted or truncated; saved its contents from memory, so nothing is lost")
+        case .lostValues(let file, let tokens):
+            self.log.error(
+                "a value file is missing or truncated; fetching its records from other replicas",
+                metadata: ["file": "\(file)", "records": "\(tokens.count)"])
+            self.deliver(.lostValues(tokens))
+        case .mustReopen(let reason):
+            guard self.stop == nil else { return }
+            if let obstacle = self.repair.obstacle {
+                return self.log.error(
+                    "the store is damaged", metadata: ["reason": "\(reason)", "advice": "\(obstacle)"])
+            }
+            self.log.error("the store is damaged; restarting to repair it", metadata: ["reason": "\(reason)"])
+            self.repair.isRestarting = true
+            self.beginStop()
+        }
+    }
+
+    /// Stops the node after a disk failure. The store sends no more replies, so nothing further is acknowledged.
+    func onStorageFailure(_ failure: StorageFailure) {
+        let isDamaged = self.repair.hasDamagedTables()
+        if isDamaged, self.repair.obstacle == nil, self.stop == nil || self.repair.isRestarting {
+            return self.restartAtOnce("the store is damaged; restarting to repair it", reason: "\(failure)")
+        }
+        let advice =
+            isDamaged ? self.repair.obstacle ?? "restart the node, which then repairs its store" : failure.advice
+        self.log.critical("storage failed", metadata: ["reason": "\(failure)", "advice": "\(advice)"])
+        self.finish(.failure(ServerError.storage("storage failed: \(failure); \(advice)")))
+    }
+
+    /// Stops the node, because its disk is an outdated copy. No peer was available to detect that at startup.
+    func onDiskIsBehind() {
+        do { try self.notes?.storeIsBehind() } catch { return self.end("\(error)") }
+        let reason = "this node's disk was restored from an older copy, or has lost its latest writes"
+        guard self.repair.obstacle != nil else {
+            return self.restartAtOnce("restarting to repair the store", reason: reason)
+        }
+        self.end(
+            "\(reason). Restart the node. It then moves the old store aside, gets a new identity, keeps its position in "
+                + "the ring and is rebuilt from the other nodes.")
+    }
+
+    private func restartAtOnce(_ message: Logger.Message, reason: String) {
+        self.log.error(message, metadata: ["reason": "\(reason)"])
+        self.repair.isRestarting = true
+        self.finish(.success(()))
+    }
+
+    func onGapsClosed() {
+        self.log.notice("finished repairing the store")
+        // If this fails, older versions merely refuse the directory until the next start.
+        try? self.notes?.gapsClosed()
+    }
+
+    /// Keeps the file `members` up to date.
+    func noteMembers() {
+        let others = self.members.filter { $0.node != self.identity.node && $0.state != .removed }
+        let note = MembersNote(addresses: others.map(\.address), isOpen: self.access.mode != .on)
+        guard note != self.repair.note, !self.repair.directory.isEmpty else { return }
+        self.repair.note = note
+        let log = self.log
+        note.write(in: self.repair.directory) { log.warning("cannot write the file 'members' in the data directory") }
+    }
+
+    var damageReport: DamageReport {
+        let damage = self.node.damage
+        let names = damage.corruptKeys + damage.suspectKeys
+        var report = DamageReport()
+        report.ranges = damage.ranges.prefix(DamageReport.namedMax).map {
+            "\(hexadecimal($0.lowerBound.rawValue))-\(hexadecimal($0.upperBound.rawValue))"
+        }
+        report.rangeCount = damage.ranges.count
+        report.keys = names.prefix(DamageReport.namedMax).map {
+            DamageReport.Key(bucket: String(buffer: $0.bucket), key: String(buffer: $0.key))
+        }
+        report.keyCount = names.count
+        report.isOutdated = damage.mayHaveRevived
+        report.obstacle = self.repair.obstacle
+        return report
+    }
+
+    func acceptLoss() -> DamageReport {
+        let report = self.damageReport
+        guard report.hasLoss else { return report }
+        self.log.warning(
+            "continuing with the copies that remain, as an operator has requested",
+            metadata: ["ranges": "\(report.rangeCount)", "keys": "\(report.keyCount)"])
+        self.deliver(.acceptLoss)
+        return report
+    }
+}
