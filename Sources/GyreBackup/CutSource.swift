@@ -93,7 +93,11 @@ final class CutSource: BackupSource {
             let responsive = status.reports.map(\.me)
             switch retries.judge(report, memberCount: memberCount, responsive: responsive, elapsed: elapsed) {
             case .accept:
-                guard let ledger = CutLedger(report) else { throw Self.invalidReport }
+                guard var ledger = CutLedger(report) else { throw Self.invalidReport }
+                // Merkle trees omit the records that are known to be corrupt, so the backup would never ask for them.
+                for report in status.reports where report.counters.contains(where: Self.showsCorruptKeys) {
+                    ledger.noteDamage(at: report.me)
+                }
                 return CutSource(client, ledger, retries, members: members)
             case .giveUp(let reason): throw BackupError(reason)
             case .retry: break
@@ -103,6 +107,10 @@ final class CutSource: BackupSource {
             // The delay lets the paused writes finish. It is random, so that two backups do not collide again.
             try await Task.sleep(for: .milliseconds(Int.random(in: 100...400)))
         }
+    }
+
+    private static func showsCorruptKeys(_ counter: StatusReport.Counter) -> Bool {
+        counter.name == StatusReport.corruptKeys && counter.value > 0
     }
 
     private static var invalidReport: BackupError { BackupError("a node sent an invalid description of a cut") }

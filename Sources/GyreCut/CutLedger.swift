@@ -118,7 +118,9 @@ package struct CutLedger: Sendable {
     package func caveat(naming name: (NodeID) -> String) -> String? {
         let lacking = self.absentNodes.union(self.damagedNodes)
         let nodes = lacking.sorted().map(name).joined(separator: ", ")
-        let cause = self.damagedNodes.isEmpty ? "could not be read" : "could not be read, or had corrupt records"
+        let cause =
+            self.damagedNodes.isEmpty
+            ? "could not be read" : "could not be read, or had corrupt or lost records that the backup may lack"
         if !lacking.isEmpty, lacking.count >= Int(self.report.leastWrites) {
             return "\(nodes) \(cause), and may have the only copies of writes that were acknowledged with "
                 + "w=\(self.report.leastWrites)"

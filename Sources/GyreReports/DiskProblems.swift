@@ -16,12 +16,14 @@ extension StatusSummary {
                 let advice = report.map { $0.obstacle ?? "the node is restarting to repair it" } ?? "see the node's log"
                 problems.append("a file in the store of \(name) is corrupt: \(advice)")
             }
-            let lost = report?.lossText ?? "some keys"
             if has(StatusReport.healingBlocked) {
+                let lost = report?.lossText(naming: DamageReport.namedMax) ?? "some keys"
+                let advice = rows.contains { $0.report == nil } ? "Start the nodes that are down. " : ""
                 problems.append(
-                    "\(name) has lost \(lost), and the other nodes cannot provide a copy that is known to be current: "
-                        + "start any nodes that are down. To continue with the copies that remain, run: \(command)")
+                    "\(name) has lost \(lost), and no node can provide a copy that is known to be current. \(advice)"
+                        + "To give up this data, which you can then restore from a backup, run: \(command)")
             } else if has(StatusReport.gapLeaves) || has(StatusReport.corruptKeys) {
+                let lost = report?.lossText(naming: 5) ?? "some keys"
                 problems.append("\(name) has lost \(lost), and is fetching the data from the other nodes")
             } else if has(StatusReport.storeVerifying) {
                 problems.append("\(name) is searching its store for lost records")
@@ -64,13 +66,10 @@ extension StatusSummary.Row {
 }
 
 extension DamageReport {
-    /// How many keys and ranges a line of text names.
-    private static let shownMax = 5
-
-    /// The lost keys and token ranges, in words; nil if there are none.
-    package var lossText: String? {
+    /// The lost keys and token ranges in words, with at most `limit` names of each; nil if there are none.
+    package func lossText(naming limit: Int) -> String? {
         func list(_ items: [String], of count: Int) -> String {
-            items.prefix(Self.shownMax).joined(separator: ", ") + (count > Self.shownMax ? ", …" : "")
+            items.prefix(limit).joined(separator: ", ") + (count > min(limit, items.count) ? ", …" : "")
         }
         var parts: [String] = []
         if self.keyCount > 0 {
@@ -78,8 +77,8 @@ extension DamageReport {
             parts.append("\(countText(self.keyCount, "key")) (\(list(names, of: self.keyCount)))")
         }
         if self.rangeCount > 0 {
-            parts.append(
-                "records in \(countText(self.rangeCount, "token range")) (\(list(self.ranges, of: self.rangeCount)))")
+            let ranges = "\(countText(self.rangeCount, "token range")) (\(list(self.ranges, of: self.rangeCount)))"
+            parts.append(parts.isEmpty ? "records in \(ranges)" : "possibly others in \(ranges)")
         }
         return parts.isEmpty ? nil : parts.joined(separator: " and ")
     }

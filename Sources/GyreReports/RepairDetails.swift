@@ -1,6 +1,7 @@
 import GyreBase
 package import GyreClient
 import GyreInquiries
+import GyreMembership
 import GyreMessages
 import NIOCore
 
@@ -10,6 +11,8 @@ package struct RepairDetails: Sendable {
     var duration: Duration?
     /// The bucket to which the repair is limited. It is set only if no node has a key in that bucket.
     var emptyBucket: String?
+    /// The nodes that cannot recover some of their data. Equal Merkle trees do not show that.
+    var damagedNodes: [String] = []
 }
 
 extension GyreClient {
@@ -29,6 +32,10 @@ extension GyreClient {
             await self.isKnownEmpty(bucket)
         {
             details.emptyBucket = bucket
+        }
+        if progress.isOver, let status = try? await self.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
+        {
+            details.damagedNodes = status.members(with: StatusReport.healingBlocked).map(\.name).sorted()
         }
         return details
     }

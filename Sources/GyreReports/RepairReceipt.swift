@@ -29,7 +29,7 @@ package struct RepairReceipt: Sendable {
     }
 
     /// Whether the repair has finished all its planned comparisons.
-    package var isComplete: Bool { self.progress.isComplete && !self.wasStopped }
+    package var isComplete: Bool { self.progress.isComplete && !self.wasStopped && self.details.damagedNodes.isEmpty }
 
     /// The combined root hash after the repair. It is known only when all nodes have finished.
     private var rootsAfter: String? { self.progress.isOver ? hexadecimal(self.progress.rootsAfter) : nil }
@@ -38,7 +38,7 @@ package struct RepairReceipt: Sendable {
     private var errors: [String] {
         var errors = self.progress.silent.map { "\($0) cannot be reached" }
         if self.progress.failed > 0 { errors.append("\(countText(self.progress.failed, "comparison")) failed") }
-        return errors
+        return errors + self.details.damagedNodes.map { "\($0) has lost data that it cannot recover" }
     }
 
     /// Explains counts that could otherwise be misread.

@@ -43,7 +43,7 @@ extension GyreServer {
         case .storeWasLost(let previous):
             let what =
                 directory.storeSetAside.map {
-                    $0.hasSuffix("/store") ? "store is damaged" : "store was restored from an older copy"
+                    $0.hasSuffix("/store") ? "store is damaged" : "store is outdated"
                 }
                 ?? "store is missing"
             var metadata: Logger.Metadata = ["previous": "\(previous)"]

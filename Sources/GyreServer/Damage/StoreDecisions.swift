@@ -43,8 +43,8 @@ struct StoreDecisions {
     private func advice(isOpen: Bool) -> String {
         let target =
             isOpen ? "--node-name \(self.options.name)" : "--node \(self.options.dataDirectory)/\(Listeners.socketName)"
-        return
-            "To start it with what is readable, run\(isOpen ? "" : " on its machine"): gyre repair --accept-loss \(target)"
+        return "To start it with what is readable, which can lose data, run\(isOpen ? "" : " on its machine"): "
+            + "gyre repair --accept-loss \(target)"
     }
 
     private func obstacle(_ directory: ClosedDirectory, _ identity: NodeIdentity?, _ note: MembersNote) async -> String?
@@ -52,8 +52,10 @@ struct StoreDecisions {
         guard self.options.repairsItself else { return "--auto-repair is off" }
         guard let identity else { return "its identity.json is missing" }
         if identity.numbers?.replicas == 1 { return "the cluster keeps only 1 replica" }
-        if let obstacle = await self.otherCopies(identity, note.addresses).obstacleToRebuild { return obstacle }
-        return directory.fitsSecondStore ? nil : "its disk has no room for a second store"
+        let obstacle =
+            await self.otherCopies(identity, note.addresses).obstacleToRebuild
+            ?? (directory.fitsSecondStore ? nil : "its disk has no room for a second store")
+        return obstacle.map { "\($0). It continues by itself once that changes" }
     }
 
     private func otherCopies(_ identity: NodeIdentity, _ addresses: [PeerAddress]) async -> OtherCopies {

@@ -83,6 +83,8 @@ extension NodeShell {
     /// nodes log the warning.
     func warnOfNamesake(_ record: MemberRecord?, of name: String) {
         guard let record, record.name == name, record.state != .removed, record.liveness == .alive else { return }
+        // After a quick rebuild, gossip still lists this node's previous identity as running.
+        guard record.address != self.member(self.identity.node)?.address else { return }
         self.log.warning(
             "another running node is also named \(name); restart one of them with a different --name",
             metadata: ["node": "\(record.node)", "address": "\(record.address)"])

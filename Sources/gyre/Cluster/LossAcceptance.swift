@@ -109,8 +109,8 @@ struct LossAcceptance {
             if let cause = report.unusable {
                 StandardStreams.writeLine("\(member.name) has started with what is readable (\(cause))")
             }
-            if let lost = report.lossText {
-                StandardStreams.writeLine("\(member.name) now uses the remaining copies of \(lost)")
+            if let lost = report.lossText(naming: DamageReport.namedMax) {
+                StandardStreams.writeLine("\(member.name) has given up \(lost), which may now be missing or outdated")
             }
             if report.isOutdated {
                 StandardStreams.writeLine("the restored store of \(member.name) is accepted as it is")

@@ -73,7 +73,7 @@ def lose_all_copies(data, key):
     assert sum(reply != data.values[other] for other, reply in zip(keys, replies, strict=True)) <= len(lost)
     assert all(reply == data.values[other] or is_error(reply) for other, reply in zip(keys, replies, strict=True))
 
-    assert "now uses the remaining copies" in nodes[0].gyre("repair", "--accept-loss").stdout
+    assert "may now be missing or outdated" in nodes[0].gyre("repair", "--accept-loss").stdout
     data.wait_until_healed()
     assert client.pipeline([("GET", other) for other in keys]) == [data.values[other] for other in keys]
     assert client("SET", key, "again") == "OK"
@@ -183,6 +183,23 @@ def test_a_single_node_with_a_damaged_length_in_its_log_waits_for_an_operator(cl
     assert (node.data / "damaged-1" / log.name).exists()
 
 
+def test_keys_that_all_nodes_have_lost_are_reported_by_status_repair_and_backup(cluster):
+    nodes = cluster(3, partitions=16)
+    keys = [f"large:{number}" for number in range(8)]
+    assert {nodes[0].client()("SET", key, "x" * 20_000) for key in keys} == {"OK"}
+    nodes.stop()
+    for node in nodes:
+        for file in files_of(node, "values"):
+            file.unlink()
+    nodes.start(wait=False)
+    for node in nodes:
+        report = problem(nodes[0], rf"{node.name} has lost 8 keys \((.*?)\), and no node can provide a copy")
+        assert all(key in report[1] for key in keys)
+    assert "n2 has lost data that it cannot recover" in nodes[0].gyre("repair", "--wait", code=2).stdout
+    backup = nodes[0].gyre("backup", cluster.directory / "backup")
+    assert "corrupt or lost records that the backup may lack" in backup.stderr
+
+
 def test_with_authentication_a_store_is_rebuilt_and_only_its_owner_can_accept_a_loss(cluster):
     nodes = cluster(3, partitions=16)
     nodes[0].require_login()
@@ -241,7 +258,7 @@ def test_disks_that_are_rolled_back_during_a_full_outage_are_detected(cluster, c
     nodes.start(wait=False)
     if count > 1:
         problem(current[0], "was restored from an older copy and has been kept")
-        until(lambda: all("outdated copy" in node.log() or "older copy; the node starts" in node.log() for node in rolled_back), "both have decided")
+        until(lambda: all("outdated copy" in node.log() or "store is outdated" in node.log() for node in rolled_back), "both have decided")
         until(lambda: current[0].gyre("repair", "--accept-loss").code == 0 and current[0].is_healthy(3), "the loss is accepted")
     else:
         until(lambda: (nodes[0].data / "store.put-back-1").exists(), "the store is set aside")
