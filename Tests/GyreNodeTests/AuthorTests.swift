@@ -77,16 +77,16 @@ struct AuthorTests {
         #expect(published.author != cluster.ids[0])
     }
 
-    @Test func isolatedStartsDoNotGetARestoredDiskConfirmed() throws {
+    @Test func isolatedStartsDoNotHideARestoredDisk() throws {
         let cluster = try self.makeCluster()
         let copy = cluster.nodes[0].disk
         cluster.ask(0, try cluster.put("old", "k", seen: .blind))
         cluster.advance(.seconds(1))
         cluster.nodes[0].disk = copy
         try cluster.restart(0, connects: false)
+        #expect(!cluster.nodes[0].events.contains(.diskIsBehind))
         try cluster.restart(0)
-        cluster.ask(0, try cluster.put("new", "k", seen: .blind))
-        #expect(values(cluster.ask(1, .get(GetRequest(name: try cluster.name("k"))))) == ["new", "old"])
+        #expect(cluster.nodes[0].events.contains(.diskIsBehind))
     }
 
     @Test func theCutoffOfAClearCoversTheEarlierAuthor() throws {

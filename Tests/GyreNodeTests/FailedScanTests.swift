@@ -35,6 +35,7 @@ struct FailedScanTests {
 
     @Test func theTreesOfTheOtherPartitionsAreBuilt() throws {
         self.damage(0)
+        self.cluster.nodes[0].disk.loseTrees()
         try self.cluster.restart(0)
         self.cluster.advance(.seconds(1))
         #expect(self.cluster.nodes[0].node.treesBuilt == 15)

@@ -133,11 +133,14 @@ struct ListTests {
         // Sixteen partitions have 16,384 leaves.
         #expect((20...60).contains(try looked("small", 20)))
         #expect(try looked("empty", 0) == 0)
-        // So it is after a clean stop, and soon after any other.
+        // The same holds after a clean stop, after a crash, and soon after the stored trees were lost.
         cluster.deliver(0, .rest)
         try cluster.restart(0)
         #expect(try looked("small", 20) <= 60)
         _ = try put("small", 20)
+        try cluster.restart(0)
+        #expect(try looked("small", 21) <= 60)
+        cluster.nodes[0].disk.loseTrees()
         try cluster.restart(0)
         #expect(try looked("small", 21) == 2 * keys)
         cluster.advance(.seconds(5))

@@ -42,6 +42,15 @@ struct TestDisk {
 
     mutating func corrupt(_ name: ObjectName) { self.engine.corrupt(name) }
 
+    /// Makes the next start scan the store.
+    mutating func loseTrees() { self.engine.loseTrees() }
+
+    /// Removes all records without a trace. The lease stays, so the disk does not look like an old copy.
+    mutating func loseRecords() {
+        for place in self.engine.allPlaces { self.engine.set(place, to: nil) }
+        self.engine.loseTrees()
+    }
+
     private func siblings(_ place: RecordPlace) -> Siblings? {
         guard case .present(let record) = self.engine.storedRecord(place) else { return nil }
         return try? Siblings(encoded: record.body)

@@ -56,7 +56,7 @@ import Testing
     private func ticksOfRepair(pace: Int, usualFrom: Int = .max) throws -> Int {
         let cluster = try TestCluster(count: 2, replicas: 2, reads: 1, writes: 1)
         for key in 0..<100 { cluster.ask(0, try cluster.put("v", "k\(key)", seen: .blind)) }
-        cluster.nodes[1].disk = TestDisk()
+        cluster.nodes[1].disk.loseRecords()
         try cluster.restart(1)
         self.tune(cluster) { $0.pace = pace }
         for node in cluster.nodes { node.diskStuck = true }

@@ -170,6 +170,7 @@ struct UsageTests {
     func corrupt() throws {
         try self.put("k")
         self.cluster.nodes[0].disk.corrupt(try Self.name("k", "b"))
+        self.cluster.nodes[0].disk.loseTrees()
         try self.cluster.restart(0)
         self.cluster.advance(.milliseconds(100))
         #expect(try self.count() == nil && self.cluster.nodes[0].node.sumUsage().uncounted == 1)

@@ -22,7 +22,7 @@ import Testing
 
     @Test func aTraceShowsTheKeyAndDoesNotChangeTheRun() throws {
         // The first key of this seed gets about half of all commands.
-        var options = try self.options(seed: 3, faults: [.network])
+        var options = try self.options(seed: 6, faults: [.network])
         let untraced = Simulation.run(options)
         let keys = try #require(untraced.plan.split(separator: "strict=").last)
         options.tracedKey = String(keys.prefix { $0 != "," && $0 != " " })

@@ -42,8 +42,10 @@ struct FormatTests {
     @Test func nodeRecordsHaveTheirGoldenBytes() throws {
         #expect(
             NodeRecord.allCases.map { self.hex($0.key) } == [
-                "0001", "0002", "0003", "0004", "0005", "0006", "0007", "0008", "0009", "0011", "0012", "0013", "0014",
-                "0015", "0016", "0017", "0018", "0019", "001a", "001b", "001c", "001d", "001e", "001f",
+                "0001", "0002", "0003", "0004", "0005", "0006", "0007", "0008", "0009", "000a", "0011", "0012", "0013",
+                "0014",
+                "0015", "0016", "0017", "0018", "0019", "001a", "001b", "001c", "001d", "001e", "001f", "0020", "0021",
+                "0022",
             ])
         #expect(self.hex(NodeRecord.lease.value(ByteBuffer(integer: UInt64(500)))) == Golden.lease)
         #expect(self.hex(NodeRecord(.ballots).value(ByteBuffer(integer: UInt64(500)))) == Golden.ballots)

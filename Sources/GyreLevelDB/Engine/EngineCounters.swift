@@ -15,7 +15,8 @@ final class EngineCounters: Sendable {
     let garbageMade = Atomic<Int64>(0)
     /// A lower bound on the expiry times in the expiry index, at which scans for expired objects begin. Without it,
     /// LevelDB would step over each removed entry at the front of the index that has not been compacted yet.
-    let firstExpiry = Atomic<UInt64>(Ending.firstExpiry.rawValue)
+    /// It is not an `Atomic<UInt64>`, whose `min` compares the numbers as signed in Swift 6.
+    let firstExpiry = Mutex(Ending.firstExpiry)
     let setAsideCount = Atomic<Int>(0)
     private let hints = Mutex(HintTotals())
     private let groups = Mutex(CommitFigures())

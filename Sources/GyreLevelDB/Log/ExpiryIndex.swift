@@ -64,7 +64,7 @@ struct ExpiryIndex {
     /// Call this once the current commit is in LevelDB, where the next scan will see it.
     mutating func endCommit(_ engine: LevelDBEngine) {
         if let added = self.earliestAdded.take() {
-            engine.counters.firstExpiry.min(added.rawValue, ordering: .releasing)
+            engine.counters.firstExpiry.withLock { $0 = min($0, added) }
         }
     }
 
@@ -74,7 +74,7 @@ struct ExpiryIndex {
     static func entries(_ range: EndingRange, of engine: LevelDBEngine) throws(StorageFailure) -> Entries? {
         var firstExpiry = Ending.firstExpiry
         if case .expired(from: nil, _, _) = range {
-            firstExpiry = Ending(rawValue: engine.counters.firstExpiry.exchange(.max, ordering: .acquiring))
+            firstExpiry = engine.counters.firstExpiry.withLock { exchange(&$0, with: Ending(rawValue: .max)) }
         }
         var found: [Entry] = []
         var behind: EndingPlace?
@@ -96,8 +96,8 @@ struct ExpiryIndex {
             return found.count <= range.countMax ? .next : .end
         }
         if case .expired(from: nil, _, _) = range {
-            engine.counters.firstExpiry.min(
-                isIntact ? first?.rawValue ?? .max : firstExpiry.rawValue, ordering: .relaxed)
+            let bound = isIntact ? first ?? Ending(rawValue: .max) : firstExpiry
+            engine.counters.firstExpiry.withLock { $0 = min($0, bound) }
         }
         return isIntact ? (found, behind) : nil
     }

@@ -69,6 +69,7 @@ extension Node {
             return
         }
         var inspection = Inspection()
+        inspection.isCorrupt = self.isInGap(name.token)
         let leaf = self.trees.leaf(of: name.token)
         inspection.leaf = self.trees.forest.tree(of: leaf.partition)?.leaf(leaf.leaf)
         let owners = self.ring.members.isEmpty ? [] : self.ring.owners(of: self.ring.partition(of: name.token))

@@ -109,9 +109,7 @@ struct ExplainCommand: AsyncParsableCommand {
             findings.append("\(node.name) cannot be reached: see 'gyre status'")
         }
         for node in primaries where node.isCorrupt {
-            findings.append(
-                "the record on \(node.name) is corrupt: run 'gyre get' with --r all to restore "
-                    + "it from the other replicas")
+            findings.append("the record on \(node.name) is corrupt or may have been lost: see 'gyre status'")
         }
         for node in explanation.nodes where node.hintsWaiting > 0 {
             findings.append(

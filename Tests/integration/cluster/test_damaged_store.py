@@ -208,7 +208,8 @@ def test_with_authentication_a_store_is_rebuilt_and_only_its_owner_can_accept_a_
     victim.stop()
     for manifest in files_of(victim, "manifest"):
         manifest.unlink()
-    victim.launch(auto_repair="off")
+    victim.configure(auto_repair="off")
+    victim.launch()
     problem(victim, r"--auto-repair is off.*on its machine: gyre repair --accept-loss --node \S+/admin\.sock")
     assert victim.gyre("repair", "--accept-loss", code=None).code != 0
     assert not (victim.data / "damaged-1").exists()
