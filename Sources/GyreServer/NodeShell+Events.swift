@@ -29,13 +29,7 @@ extension NodeShell {
         case .corruptRecord(let token):
             self.log.warning("found a corrupt record; fetching it from other replicas", metadata: ["token": "\(token)"])
         case .health(let health): self.onHealthChange(health)
-        case .diskFull(let isFull):
-            if isFull {
-                self.log.error(
-                    "disk is full: refusing writes except deletes and removals; free some space or add a node")
-            } else {
-                self.log.notice("disk has free space again; accepting writes")
-            }
+        case .diskFull(let isFull): self.logDiskSpace(isFull: isFull)
         case .healed(let token):
             self.log.notice("repaired a corrupt record", metadata: ["token": "\(token)"])
         case .refilled:
@@ -82,6 +76,14 @@ extension NodeShell {
                 ByteBuffer(string: slow.operation.rawValue), slow.bucket, ByteBuffer(string: "token \(slow.token)"),
             ]
             self.redis.slowLog.note(request: words, took: slow.total, at: self.clusterTime)
+        }
+    }
+
+    private func logDiskSpace(isFull: Bool) {
+        if isFull {
+            self.log.error("disk is full: refusing writes except deletes and removals; free some space or add a node")
+        } else {
+            self.log.notice("disk has free space again; accepting writes")
         }
     }
 

@@ -58,6 +58,11 @@ extension LevelDBEngine {
         }
         // The truncated write may have been acknowledged, if the disk has damaged it since.
         if database.bytesCutOff > 0 { state.gaps.mustCompareAll = true }
+        try self.readDocuments(of: database, into: &state)
+        return state
+    }
+
+    private static func readDocuments(of database: LevelDB, into state: inout RecoveredState) throws {
         state.leases = try self.body(.leases, database, "the members' lease numbers")
         state.transactions = try database.transactions()
         state.buckets = try self.body(.buckets, database, "the bucket properties")
@@ -77,7 +82,6 @@ extension LevelDBEngine {
         state.scrub = try? self.body(.scrub, database, "the scrub")
         state.bucketLeaves = try? self.body(.bucketLeaves, database, "the Merkle leaves of buckets")
         state.usage = try? self.body(.usage, database, "the usage of buckets")
-        return state
     }
 
     /// Durably switches to a new writer ID if the previous incarnation may have lost dots that other nodes have seen.

@@ -24,10 +24,7 @@ extension PeerMessage {
         case .forward(let tag, let milliseconds, .write(let write)) where format < .openPromises && write.isDelegable:
             let request = ClientRequest.write(write).delegable(false)
             return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, request).downgraded(to: format)
-        case .repair(.missed) where format < .safeguards: return nil
-        case .repair(.askGaps) where format < .gaps, .repair(.gaps) where format < .gaps,
-            .repair(.storedLease) where format < .gaps:
-            return nil
+        case .repair(let message) where format < message.firstFormat: return nil
         case .forward(let tag, let milliseconds, .admin(.relay(_, let request)))
         where format < .inquiries:
             if case .inquire = request { return nil }
@@ -92,6 +89,17 @@ extension PeerMessage {
             get.hasExpiringFields = false
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
         default: return nil
+        }
+    }
+}
+
+extension RepairMessage {
+    /// The oldest format whose nodes understand this message.
+    fileprivate var firstFormat: FormatVersion {
+        switch self {
+        case .missed: .safeguards
+        case .askGaps, .gaps, .storedLease: .gaps
+        default: .first
         }
     }
 }

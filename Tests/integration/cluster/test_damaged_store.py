@@ -106,7 +106,9 @@ def test_damage_at_random_places(data, seed):
         heal_all_nodes(data, generator)
     for _ in range(2):
         candidates = [{key for _, _, keys in object_blocks_after_reset(data, node) for key in keys} for node in data.nodes]
-        lose_all_copies(data, generator.choice(sorted(key for key in set.intersection(*candidates) if data.values.get(key, "").startswith("old"))))
+        lose_all_copies(
+            data, generator.choice(sorted(key for key in set.intersection(*candidates) if data.values.get(key, "").startswith("old")))
+        )
 
 
 def object_blocks_after_reset(data, node):
