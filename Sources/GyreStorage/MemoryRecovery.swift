@@ -5,7 +5,9 @@ import NIOCore
 
 extension TreeLog {
     init?(recovering trees: inout RecoveredTrees, from stored: [ByteBuffer: ByteBuffer]) {
-        self.init(recovering: &trees, value: { stored[$0] }) { prefix, start in
+        self.init(recovering: &trees) { key in
+            stored[key]
+        } records: { prefix, start in
             stored.filter { key, _ in
                 key.readableBytesView.starts(with: prefix.readableBytesView)
                     && !key.readableBytesView.lexicographicallyPrecedes(start.readableBytesView)

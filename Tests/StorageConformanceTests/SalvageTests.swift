@@ -113,7 +113,8 @@ private final class LayeredDirectory {
         try layered.damage(near: try Self.middleKey(remainder: 0), inTableWith: "value-1")
         _ = try layered.open()
         func openAsOlderProgram() throws -> DataDirectory {
-            try DataDirectory(path: layered.path, cluster: "test", name: "n1", options: layered.options, newest: .openPromises)
+            try DataDirectory(
+                path: layered.path, cluster: "test", name: "n1", options: layered.options, newest: .openPromises)
         }
         #expect(throws: DataDirectoryError.self) { try openAsOlderProgram() }
         try layered.open().note { $0.hasGaps = false }

@@ -8,7 +8,9 @@ extension LevelDB {
 
     /// Reads the stored Merkle trees and resumes their log. Unreadable entries, and those in `excluded`, count as missing.
     func storedTreeLog(_ trees: inout RecoveredTrees, excluding excluded: Set<ByteBuffer> = []) -> TreeLog? {
-        TreeLog(recovering: &trees, value: { try? self.value($0) }) { prefix, start in
+        TreeLog(recovering: &trees) { key in
+            try? self.value(key)
+        } records: { prefix, start in
             var records: TreeLog.Records = []
             try? self.scan(from: start) { key, value in
                 guard key.starts(with: prefix.readableBytesView) else { return .end }

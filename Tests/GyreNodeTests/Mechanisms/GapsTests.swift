@@ -40,7 +40,9 @@ extension FakeHost: GapHost {
     private func recover(suspect: ByteBuffer? = nil) {
         var state = RecoveredState()
         let digest = RecordDigest(of: self.record, name: self.name).rawValue
-        state.gaps.leaves = [.init(token: self.name.token, sum: self.host.forest.salt.element(self.name.token, digest: digest))]
+        state.gaps.leaves = [
+            .init(token: self.name.token, sum: self.host.forest.salt.element(self.name.token, digest: digest))
+        ]
         state.suspects = suspect.map { [SuspectRecord(name: self.name, record: $0)] } ?? []
         self.gaps.recover(state, &self.host)
     }
@@ -51,11 +53,13 @@ extension FakeHost: GapHost {
         self.gaps.onTick(&self.host)
         while true {
             if case (let node, .repair(.askGaps(let tag, _, _)))? = self.host.sent.popLast() {
-                self.gaps.onAnswer(from: node, tag, incomplete: incomplete.contains(node) ? .all : LeafSet(), &self.host)
+                self.gaps.onAnswer(
+                    from: node, tag, incomplete: incomplete.contains(node) ? .all : LeafSet(), &self.host)
             } else if let (partition, peer, purpose) = self.host.begunExchanges.popLast() {
                 let machine = ExchangeMachine(shape: self.host.forest.shape, partition: partition)
                 let operation = ExchangeOperation(
-                    peer: peer, partition: partition, purpose: purpose, machine: machine, began: .start, deadline: .start)
+                    peer: peer, partition: partition, purpose: purpose, machine: machine, began: .start,
+                    deadline: .start)
                 self.gaps.onFetched(operation, succeeded: true, &self.host)
             } else {
                 return
@@ -88,7 +92,8 @@ extension FakeHost: GapHost {
     @Test func aLeafWithItsEarlierSumNeedsNoOtherOwner() {
         self.recover()
         self.host.unreachable = self.host.peers
-        self.host.forest.onChange(self.name.token, old: nil, new: RecordDigest(of: self.record, name: self.name).rawValue)
+        self.host.forest.onChange(
+            self.name.token, old: nil, new: RecordDigest(of: self.record, name: self.name).rawValue)
         self.runRound()
         #expect(!self.gaps.hasGaps)
     }

@@ -89,17 +89,17 @@ extension FakeHost: HandoffHost {
         for _ in 0..<3 { try self.tick(after: isAwayForLong ? self.host.options.deletion.expiryDelay : .zero) }
         let stored = self.host.testDisk.engine.hints(for: self.target).map(\.stored)
         guard case .present(let hint)? = stored.first else {
- Issue.record("the hint is gone")
- return
- }
+            Issue.record("the hint is gone")
+            return
+        }
         #expect(hint.versionCount == (isAwayForLong ? 0 : 1))
 
         self.host.unreachable = []
         try self.tick()
         guard case .replicate(_, _, let record, _, _)? = self.host.sent.first?.message else {
- Issue.record("the hint was not delivered")
- return
- }
+            Issue.record("the hint was not delivered")
+            return
+        }
         let delivered = try Siblings(encoded: record)
         #expect(delivered.versions.isEmpty)
         #expect(delivered.context == siblings.context)
