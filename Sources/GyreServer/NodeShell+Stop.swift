@@ -106,7 +106,8 @@ extension NodeShell {
         self.stop?.isComplete = true
         self.isServing = true
         self.isReady = true
-        // This has no effect if `serving` has already succeeded.
+        // Only the first of these has an effect. A start that ends in a restart for a repair has not failed.
+        if self.repair.isRestarting { self.serving.succeed() }
         if case .failure(let error) = result { self.serving.fail(error) }
         self.serving.fail(ServerError.storage("the node was stopped before it was ready"))
         self.tickTask?.cancel()

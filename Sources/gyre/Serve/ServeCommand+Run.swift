@@ -50,7 +50,8 @@ extension ServeCommand {
                 http = try await HTTPListener.start(server, on: address, hosts: hosts, exporter: exporter, log: log)
             } catch {
                 try? await server.stop()
-                throw Self.failure(error)
+                // The node may have found a fault in its store as soon as it met its peers.
+                throw server.wantsRestart ? Self.restart() : Self.failure(error)
             }
         }
         // The tracer starts first and stops last, so that it records the final spans of the other services. A node that

@@ -39,7 +39,9 @@ def test_writes_survive_a_disk_restored_during_a_full_outage(cluster):
         siblings = nodes[1].http("GET", f"/buckets/default/keys/{key}?r=all&timeout=20000", headers={"Accept": "multipart/mixed"}).text
         assert "value-before" in siblings
         assert "value-after" in siblings
-    assert f"{first.name}/" in first.gyre("explain", keys[0], code=None).stdout
+    # The node has taken a new author ID, or a new identity if it learned of the rollback before its first write.
+    authors = {sibling["dot"].split(":")[0] for sibling in nodes[1].json("get", keys[0], "--r", "all")["siblings"]}
+    assert len(authors) == 2
 
 
 def test_healing_a_value_file_renews_the_author_once(cluster):
