@@ -35,6 +35,8 @@ static bool filter_calls(void) {
         // The two pipes are all that is open.
         ALLOW(read), ALLOW(write),
         ALLOW(brk), ALLOW(munmap), ALLOW(mremap), ALLOW(madvise), ALLOW(clock_gettime), ALLOW(restart_syscall), ALLOW(exit_group),
+        // `swapcontext` saves and restores the signal mask.
+        ALLOW(rt_sigprocmask),
         // Memory, but none for code.
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_mmap, 0, 3), LOAD(args[2]), BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, PROT_EXEC, 1, 0),
         RETURN(SECCOMP_RET_ALLOW),

@@ -1,4 +1,4 @@
-// What the parts of a script process share. It has one thread, and runs one script at a time.
+// What the parts of a script process share. It has one thread, which switches between scripts while they wait for the node.
 #ifndef GYRE_INTERPRETER_H
 #define GYRE_INTERPRETER_H
 
@@ -37,6 +37,16 @@ void gyre_add_number(double number);
 struct word gyre_ask(enum gyre_script_kind kind, uint32_t value);
 _Noreturn void gyre_exhausted(void);
 
+// slots.c: each script that runs has a slot, with its own stack, Lua state and random number generator.
+
+// Prepares the slots. Each runs `body`, which never returns.
+void gyre_prepare_slots(void (*body)(void));
+// Continues the slot until it calls `gyre_yield`.
+void gyre_resume(uint32_t slot);
+void gyre_yield(void);
+// The slot that was resumed last.
+uint32_t gyre_current_slot(void);
+
 // fence.c
 
 // Gives up files, sockets and further processes for good. True if a seccomp filter is in force.
@@ -50,9 +60,11 @@ void gyre_prepare_states(const char *redis_version);
 lua_State *gyre_restore_state(struct word hash);
 // The same from its text. Where that does not compile, NULL, and the message is the error.
 lua_State *gyre_compile_state(struct word hash, struct word text);
+// Saves the state of the script in slot `from`, if it has one, and brings back that of slot `to`.
+void gyre_switch_state(uint32_t from, uint32_t to);
 // Says that the state holds memory which only closing it gives back.
 void gyre_note_foreign_memory(void);
-// Ends the state; returns the most bytes that it had.
+// Ends the state. Returns the most bytes that it had, plus the size of the buffers for saved states.
 size_t gyre_drop_state(void);
 
 // libraries.c

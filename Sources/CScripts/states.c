@@ -1,7 +1,8 @@
 // The states of Lua that scripts run in.
 //
 // A state lies in one arena, always at the same address. A copy of the arena from right after a script was compiled is copied back for each
-// run. So a run costs neither compiling nor opening libraries, and finds nothing of the run before it.
+// run. So a run costs neither compiling nor opening libraries, and finds nothing of the run before it. While another script has the
+// arena, the state of a waiting script is kept as a copy too.
 #include <stdlib.h>
 
 #include "interpreter.h"
@@ -13,6 +14,8 @@ struct heap {
     size_t used, live, peak;
     // Whether the state has memory outside of the arena.
     bool has_spilled;
+    // Whether the state belongs to a script that has not ended.
+    bool is_running;
 };
 
 struct snapshot {
@@ -21,11 +24,21 @@ struct snapshot {
     char *bytes;
 };
 
+// The state of a script that waits while another one runs.
+struct saved_state {
+    struct heap heap;
+    char *bytes;
+    size_t capacity;
+};
+
 static char *arena;
 static struct heap heap;
 static lua_State *state;
 static struct snapshot blank, kept[KEPT_MAX];
 static size_t kept_count, kept_bytes;
+static struct saved_state saved[gyre_script_slot_count];
+// The sums of `heap.live` and of `capacity` in `saved`.
+static size_t saved_live, saved_capacity;
 
 static size_t aligned(size_t count) { return (count + 7) & ~(size_t)7; }
 
@@ -38,7 +51,7 @@ static void *checked(void *memory) {
 static void *allocate(void *context, void *old, size_t old_count, size_t count) {
     (void)context;
     heap.live += count - old_count;
-    if (count > gyre_script_bytes_max || heap.live > gyre_script_bytes_max) gyre_exhausted();
+    if (count > gyre_script_bytes_max || heap.live + saved_live > gyre_script_bytes_max) gyre_exhausted();
     if (heap.live > heap.peak) heap.peak = heap.live;
     size_t offset = (uintptr_t)old - (uintptr_t)arena;
     if (old && offset >= ARENA_BYTES) {
@@ -65,6 +78,7 @@ static struct snapshot take_snapshot(void) {
 
 static lua_State *restore(const struct snapshot *snapshot) {
     heap = snapshot->heap;
+    heap.is_running = true;
     memcpy(arena, snapshot->bytes, heap.used);
     return state;
 }
@@ -86,6 +100,8 @@ lua_State *gyre_restore_state(struct word hash) {
 }
 
 lua_State *gyre_compile_state(struct word hash, struct word text) {
+    // Another slot may have compiled the script while this one waited for the text.
+    if (gyre_restore_state(hash)) return state;
     const char *error = NULL;
     if (hash.count > HASH_BYTES) error = gyre_load_library(restore(&blank), text);
     else if (gyre_load_text(restore(&blank), text, "@user_script")) error = "ERR Error compiling script (new function): ";
@@ -106,10 +122,32 @@ lua_State *gyre_compile_state(struct word hash, struct word text) {
     return state;
 }
 
+static void save(struct saved_state *copy) {
+    if (copy->capacity < heap.used) {
+        const size_t capacity = heap.used + heap.used / 4;
+        free(copy->bytes);
+        copy->bytes = checked(malloc(capacity));
+        saved_capacity += capacity - copy->capacity;
+        copy->capacity = capacity;
+    }
+    memcpy(copy->bytes, arena, heap.used);
+    copy->heap = heap;
+    saved_live += heap.live;
+}
+
+void gyre_switch_state(uint32_t from, uint32_t to) {
+    if (heap.is_running) save(&saved[from]);
+    heap = saved[to].heap;
+    saved[to].heap = (struct heap){0};
+    saved_live -= heap.live;
+    if (heap.is_running) memcpy(arena, saved[to].bytes, heap.used);
+}
+
 void gyre_note_foreign_memory(void) { heap.has_spilled = true; }
 
 size_t gyre_drop_state(void) {
     if (heap.has_spilled) lua_close(state);
     heap.has_spilled = false;
-    return heap.peak;
+    heap.is_running = false;
+    return heap.peak + saved_capacity;
 }

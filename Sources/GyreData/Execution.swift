@@ -203,6 +203,13 @@ package final class Execution {
         self.beginAgain()
     }
 
+    /// Restarts all work, because paused work was stopped after it had changed the transaction.
+    package func beginAgainAfterInterruption() {
+        invariant(self.mode.contains(.exclusive), "work that is interrupted cannot begin again")
+        self.interruption = nil
+        self.beginAgain()
+    }
+
     /// Takes all jobs that have been queued so far and that the completed read can serve.
     private func takeQueued() { self.jobs = self.queue?.takeJobs(servedBy: self.mode) ?? [] }
 
@@ -338,7 +345,9 @@ package final class Execution {
         if self.way != .unlocked { transaction.sealingTable = self.executor.store.sealingTable }
         transaction.allowsUndo = self.allowsUndo
         for key in keys { transaction.add(key) }
-        (self.transaction, self.applied, self.appliedAt) = (transaction, 0, self.forwardAt)
+        swap(&self.transaction, &transaction)
+        self.applied = 0
+        self.appliedAt = self.forwardAt
         guard self.executor.store.isTurnOver else { return self.resume() }
         // A single key has no reservation yet. Yield only if memory suffices for the key and its reply.
         if self.reservation.bytes == 0, self.names.count == 1 {
@@ -440,7 +449,7 @@ package final class Execution {
             }
         }
         // Drop the references to cached collections, so that the next execution can change them in place.
-        self.transaction = Transaction(at: self.transaction.time)
+        self.transaction.removeKeys()
         guard let queue = self.queue, !self.isPlain else {
             if error == .failed(.diskFull) { self.queue?.repeatRemovals(among: &self.jobs) }
             for job in self.jobs { job.work.finish(error) }

@@ -81,7 +81,17 @@ package struct Transaction: Sendable {
 
     /// Creates a transaction without keys.
     package init(at time: WallTime, seed: UInt64 = 0, wantsEvents: Bool = false) {
-        (self.time, self.random, self.events) = (time, SeededRandom(seed: seed), wantsEvents ? [] : nil)
+        self.time = time
+        self.random = SeededRandom(seed: seed)
+        self.events = wantsEvents ? [] : nil
+    }
+
+    /// Drops everything that was read, once the transaction has ended.
+    mutating func removeKeys() {
+        self.keys = []
+        self.bound = []
+        if !self.places.isEmpty { self.places.removeAll() }
+        self.segments = SegmentsRead()
     }
 
     /// Adds a key that was read, or a segment that a command has requested.

@@ -5,14 +5,25 @@
 /// Script processes, and what a node and such a process say to each other over two pipes
 /// (docs/internals/transactions.md#scripts).
 
-/// A message is this head and `count` words in `bytes` bytes. A word is its length in 32 bits and so many bytes. All in the machine's byte order.
+/// The two sides take turns to send a batch, which is its length in 32 bits followed by messages. A batch from the process has one
+/// message for each message of the batch before it. All numbers are in the machine's byte order.
+///
+/// A message is this head and `count` words in `bytes` bytes. A word is its length in 32 bits and that many bytes.
 struct gyre_script_head {
-    uint32_t kind, value, count, bytes;
+    uint32_t kind;
+    /// Which of the running scripts the message concerns.
+    uint32_t slot;
+    uint32_t value;
+    uint32_t count;
+    uint32_t bytes;
 };
+
+/// The number of scripts that a process can interleave. A script that runs alone has slot 0, which has the largest stack.
+enum { gyre_script_slot_count = 16 };
 
 /// In place of a length: the word is a double, which the node writes out as Redis does.
 static const uint32_t gyre_script_number = UINT32_MAX;
-/// The memory of a script, and the most bytes of a message from its process.
+/// The memory of the scripts in a process, and the maximum length of a batch from that process.
 static const uint32_t gyre_script_bytes_max = 64 << 20;
 
 enum gyre_script_kind {
@@ -38,7 +49,7 @@ enum gyre_script_kind {
     gyre_script_sha1,
     /// The words together are the reply of the script. With a `value` of 1 the process has grown, and is better replaced.
     gyre_script_result,
-    /// The script has used up its memory, and the process ends.
+    /// The scripts have used up their memory, and the process ends. This message is alone in its batch.
     gyre_script_exhausted,
 };
 

@@ -15,9 +15,12 @@ package struct Script: Sendable {
 
     /// The state of an invocation that is kept when its transaction restarts and the script runs again.
     ///
-    /// `@unchecked Sendable`: only the node's thread changes it, and never while a `ScriptSequence` has the script.
+    /// `@unchecked Sendable`: it belongs to the script's thread while a `ScriptSequence` has the script, and otherwise to the
+    /// node's thread.
     final class Fate: @unchecked Sendable {
         var isKilled = false
+        /// Whether a run together with other scripts was interrupted. The script then runs alone.
+        var wasInterrupted = false
         /// The keys that the last run accessed. The value is true if a write command accessed the key.
         var used: [ObjectName: Bool] = [:]
         /// Whether the client tracks keys. Only then is `keyUse` filled.

@@ -51,6 +51,7 @@ package final class ScriptSequence: @unchecked Sendable {
     private var earlierFootprint = 0
     private var bytes = 0
     private var mayContinue = true
+    private var isInterrupted = false
 
     private init(
         _ scripts: ArraySlice<Script>, _ sources: ArraySlice<ScriptStore.Found>, _ user: User, isMonitored: Bool,
@@ -77,9 +78,10 @@ package final class ScriptSequence: @unchecked Sendable {
         swap(&sequence.transaction, &execution.transaction)
         sequence.transaction.isInScript = true
         service.host.run(sequence, in: execution) {
-            precondition(!sequence.ended.isEmpty, "the host has run no script")
             sequence.transaction.isInScript = false
             swap(&sequence.transaction, &execution.transaction)
+            if sequence.isInterrupted { return execution.beginAgainAfterInterruption() }
+            precondition(!sequence.ended.isEmpty, "the host has run no script")
             var outcomes: [Outcome] = []
             for (session, var outcome) in sequence.ended {
                 if let session {
@@ -92,6 +94,26 @@ package final class ScriptSequence: @unchecked Sendable {
             }
             then(outcomes)
         }
+    }
+
+    /// The hash of the sequence's only script, if the host may run that together with other scripts and `interrupt` it.
+    /// Valid until the first call of `next`.
+    package var sharableHash: String? {
+        guard self.scripts.count == 1, self.scripts.first?.fate.wasInterrupted == false,
+            case .success(let source) = self.sources.first
+        else { return nil }
+        return source.hash
+    }
+
+    /// Whether `next` may start another script.
+    package var hasNext: Bool { self.mayContinue && !self.scripts.isEmpty }
+
+    /// Ends the sequence without a result, in place of `finish`. The transaction then runs again from its beginning.
+    package func interrupt(_ session: ScriptSession) {
+        swap(&session.transaction, &self.transaction)
+        session.script.fate.wasInterrupted = true
+        self.isInterrupted = true
+        self.mayContinue = false
     }
 
     /// Starts the next script; nil if the sequence must return to the event loop.

@@ -11,10 +11,14 @@ final class ScriptProcess: @unchecked Sendable {
     /// A message from the process.
     struct Message {
         let kind: gyre_script_kind
+        let slot: Int
         let value: UInt32
         /// The message's fields, called words. Each is preceded by its length.
         var words: ByteBuffer
     }
+
+    /// The fields of `gyre_script_head`.
+    private typealias Head = (UInt32, UInt32, UInt32, UInt32, UInt32)
 
     /// Why the process can no longer be used.
     enum Trouble: Error {
@@ -29,7 +33,8 @@ final class ScriptProcess: @unchecked Sendable {
     static let hasSeccomp = gyre_script_has_seccomp()
     /// The interval at which limits are checked.
     static let lookInterval = TimeAmount.milliseconds(20)
-    private static let headBytes = MemoryLayout<gyre_script_head>.size
+
+    private static let lengthBytes = MemoryLayout<UInt32>.size
     private static let startSpan = TimeAmount.seconds(8)
 
     /// The user whose scripts the process has run. It never runs another user's, because a script may have compromised
@@ -38,6 +43,8 @@ final class ScriptProcess: @unchecked Sendable {
     private var id: pid_t?
     private var (input, output): (Int32, Int32) = (-1, -1)
     private var clock: clockid_t = 0
+    /// The batch that the next `exchange` sends.
+    private var outgoing = ByteBuffer()
     private let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 8)
 
     deinit {
@@ -69,7 +76,7 @@ final class ScriptProcess: @unchecked Sendable {
         }
         self.id = id
         let deadline = NIODeadline.now() + Self.startSpan
-        let first = try? self.receive { () throws(Trouble) in if .now() > deadline { throw .tooLong } }
+        let first = try? self.receive { () throws(Trouble) in if .now() > deadline { throw .tooLong } }.first
         guard first?.kind == gyre_script_ready, clock_getcpuclockid(id, &self.clock) == 0 else {
             throw .cannotStart("the process does not respond")
         }
@@ -80,6 +87,7 @@ final class ScriptProcess: @unchecked Sendable {
 
     /// Kills the process, if there is one.
     func end() {
+        self.outgoing = ByteBuffer()
         guard let id = self.id else { return }
         // Check first: if the node inherited an ignored SIGCHLD, the PID of an exited process may already have been
         // reused.
@@ -92,42 +100,60 @@ final class ScriptProcess: @unchecked Sendable {
         (self.id, self.input, self.output) = (nil, -1, -1)
     }
 
-    /// Sends a message whose `count` words `fill` writes. `look` is called while waiting for the process, and may throw
-    /// to abort.
-    func send(
-        _ kind: gyre_script_kind, value: Int = 0, count: Int, look: () throws(Trouble) -> Void,
-        fill: (inout ByteBuffer) -> Void
-    ) throws(Trouble) {
-        var out = ByteBufferAllocator().buffer(capacity: 256)
-        for field in [kind.rawValue, UInt32(value), UInt32(count), 0] { out.writeInteger(field, endianness: .host) }
-        fill(&out)
-        out.setInteger(UInt32(out.writerIndex - Self.headBytes), at: Self.headBytes - 4, endianness: .host)
-        while out.readableBytes > 0 {
-            let written = out.withUnsafeReadableBytes { write(self.input, $0.baseAddress, $0.count) }
+    /// The length of the batch that the next `exchange` sends.
+    var outgoingBytes: Int { self.outgoing.readableBytes }
+
+    /// Adds a message to the next batch. `fill` writes its `count` words.
+    func append(_ kind: gyre_script_kind, slot: Int, value: Int = 0, count: Int, fill: (inout ByteBuffer) -> Void) {
+        if self.outgoing.readableBytes == 0 {
+            self.outgoing.reserveCapacity(2_048)
+            self.outgoing.writeInteger(0 as UInt32)
+        }
+        self.outgoing.writeMultipleIntegers(
+            kind.rawValue, UInt32(slot), UInt32(value), UInt32(count), endianness: .host)
+        self.outgoing.writeWord(fill)
+    }
+
+    /// Sends the batch, and returns the messages of the batch that answers it. `look` is called while waiting for the
+    /// process, and may throw to abort.
+    func exchange(look: () throws(Trouble) -> Void) throws(Trouble) -> [Message] {
+        var batch = ByteBuffer()
+        swap(&batch, &self.outgoing)
+        batch.setInteger(UInt32(batch.readableBytes - Self.lengthBytes), at: 0, endianness: .host)
+        while batch.readableBytes > 0 {
+            let written = batch.withUnsafeReadableBytes { write(self.input, $0.baseAddress, $0.count) }
             if written >= 0 {
-                out.moveReaderIndex(forwardBy: written)
+                batch.moveReaderIndex(forwardBy: written)
             } else {
                 guard errno == EAGAIN || errno == EINTR else { throw .broken }
                 try self.wait(for: POLLOUT, on: self.input, look)
             }
         }
+        return try self.receive(look: look)
     }
 
-    /// Receives one message. The node and the process take turns to send, so all available bytes belong to that
-    /// message.
-    func receive(look: () throws(Trouble) -> Void) throws(Trouble) -> Message {
+    /// Receives one batch. The node and the process take turns to send, so all available bytes belong to that batch.
+    private func receive(look: () throws(Trouble) -> Void) throws(Trouble) -> [Message] {
         var count = 0
-        while count < Self.headBytes { count += try self.read(into: .init(rebasing: self.scratch[count...]), look) }
-        let head = self.scratch.load(as: gyre_script_head.self)
-        guard head.bytes <= gyre_script_bytes_max else { throw .broken }
-        var words = ByteBufferAllocator().buffer(capacity: Int(head.bytes))
-        words.writeBytes(UnsafeRawBufferPointer(rebasing: self.scratch[Self.headBytes..<count]))
-        while words.readableBytes < head.bytes {
-            words.writeBytes(
+        while count < Self.lengthBytes { count += try self.read(into: .init(rebasing: self.scratch[count...]), look) }
+        let length = self.scratch.load(as: UInt32.self)
+        guard length <= gyre_script_bytes_max else { throw .broken }
+        var batch = ByteBufferAllocator().buffer(capacity: Int(length))
+        batch.writeBytes(UnsafeRawBufferPointer(rebasing: self.scratch[Self.lengthBytes..<count]))
+        while batch.readableBytes < length {
+            batch.writeBytes(
                 UnsafeRawBufferPointer(rebasing: self.scratch[..<(try self.read(into: self.scratch, look))]))
         }
-        guard words.readableBytes == head.bytes else { throw .broken }
-        return Message(kind: gyre_script_kind(head.kind), value: head.value, words: words)
+        guard batch.readableBytes == length else { throw .broken }
+        var messages: [Message] = []
+        while batch.readableBytes > 0 {
+            guard messages.count < gyre_script_slot_count,
+                let (kind, slot, value, _, bytes) = batch.readMultipleIntegers(endianness: .host, as: Head.self),
+                let words = batch.readSlice(length: Int(bytes))
+            else { throw .broken }
+            messages.append(Message(kind: gyre_script_kind(kind), slot: Int(slot), value: value, words: words))
+        }
+        return messages
     }
 
     private func read(into place: UnsafeMutableRawBufferPointer, _ look: () throws(Trouble) -> Void) throws(Trouble)
@@ -160,7 +186,7 @@ extension ScriptProcess.Message {
 }
 
 extension ByteBuffer {
-    /// Writes a word of a message to a script process.
+    /// Writes what `fill` writes, preceded by its length, as in a word of a message to a script process.
     mutating func writeWord(_ fill: (inout ByteBuffer) -> Void) {
         let start = self.writerIndex
         self.writeInteger(0 as UInt32)

@@ -1,3 +1,4 @@
+import CScripts
 import GyreBase
 import GyreMessages
 import GyreRedis
@@ -29,12 +30,24 @@ final class ScriptProcesses: Sendable {
     /// `SCRIPT KILL` stops only scripts that have run at least this long, so that it spares unrelated short scripts.
     private static let busyAfter = TimeAmount.milliseconds(100)
 
+    /// The maximum number of scripts that are remembered as too long to run together with others.
+    private static let longScriptsMax = 1_024
+    /// A script that has run alone in less than this time may run together with others again.
+    private static let shortSpan = TimeAmount.milliseconds(2)
+
     private struct Job {
         let number: UInt64
         let user: UserName?
         let holdsLocks: Bool
-        let kill: Kill?
-        let work: @Sendable (ScriptProcess) -> Void
+        let kill = Kill()
+        /// The scripts to run. If there are several, they run together.
+        var tasks: [ScriptTask] = []
+        /// Whether more tasks may join.
+        var isSharable = false
+        /// The work of a job without tasks.
+        var work: (@Sendable (ScriptProcess) -> Void)?
+
+        var hasRoom: Bool { self.isSharable && self.tasks.count < gyre_script_slot_count }
     }
 
     private struct RunningJob {
@@ -70,6 +83,28 @@ final class ScriptProcesses: Sendable {
         var idle: [ScriptProcess] = []
         var jobs: UInt64 = 0
         var isReserveInUse = false
+        /// Whether a call to `startEnqueued` is due.
+        var isStartScheduled = false
+        /// The hashes of scripts that run alone, because they were running when a shared process exceeded a limit.
+        var longScripts: Set<String> = []
+
+        mutating func append(_ job: Job) {
+            self.jobs += 1
+            if job.holdsLocks {
+                self.lines[job.user, default: Line()].waitingWithLocks.append(job)
+            } else {
+                self.lines[job.user, default: Line()].waitingWithoutLocks.append(job)
+            }
+        }
+
+        /// Adds a task to the user's last waiting job with locks, and returns whether that was possible.
+        mutating func join(_ task: ScriptTask) -> Bool {
+            guard let last = self.lines[task.user]?.waitingWithLocks.indices.last,
+                self.lines[task.user]?.waitingWithLocks[last].hasRoom == true
+            else { return false }
+            self.lines[task.user]?.waitingWithLocks[last].tasks.append(task)
+            return true
+        }
 
         /// Records that a job starts, with a `change` of 1, or ends, with -1.
         mutating func count(_ running: RunningJob, change: Int) {
@@ -99,31 +134,76 @@ final class ScriptProcesses: Sendable {
     deinit { self.pool.shutdownGracefully { _ in } }
 
     /// Calls `work` on another thread, with exclusive use of a process.
-    func submit(
-        for user: UserName?, holdsLocks: Bool = false, kill: Kill? = nil,
-        _ work: @escaping @Sendable (ScriptProcess) -> Void
-    ) {
+    func submit(for user: UserName?, _ work: @escaping @Sendable (ScriptProcess) -> Void) {
         let started = self.state.withLock { state in
-            state.jobs += 1
-            let job = Job(number: state.jobs, user: user, holdsLocks: holdsLocks, kill: kill, work: work)
-            if holdsLocks {
-                state.lines[user, default: Line()].waitingWithLocks.append(job)
-            } else {
-                state.lines[user, default: Line()].waitingWithoutLocks.append(job)
-            }
+            state.append(Job(number: state.jobs, user: user, holdsLocks: false, work: work))
             return self.startJobs(in: &state)
         }
         for running in started { self.runOnThread(running) }
     }
 
+    /// Queues a task without starting it. If this returns true, the caller must call `startEnqueued` soon.
+    func enqueue(_ task: ScriptTask) -> Bool {
+        self.state.withLock { state in
+            let isSharable = task.sharableHash.map { !state.longScripts.contains($0) } ?? false
+            if !isSharable || !state.join(task) {
+                state.append(
+                    Job(
+                        number: state.jobs, user: task.user, holdsLocks: task.holdsLocks, tasks: [task],
+                        isSharable: isSharable))
+            }
+            defer { state.isStartScheduled = true }
+            return !state.isStartScheduled
+        }
+    }
+
+    /// Starts the queued jobs for which there is a process.
+    func startEnqueued() {
+        let started = self.state.withLock { state in
+            state.isStartScheduled = false
+            return self.startJobs(in: &state)
+        }
+        for running in started { self.runOnThread(running) }
+    }
+
+    /// Makes a script run alone until it has proved to be short.
+    func noteInterruption(ofScript hash: String) {
+        self.state.withLock { state in
+            if state.longScripts.count >= Self.longScriptsMax { state.longScripts = [] }
+            state.longScripts.insert(hash)
+        }
+    }
+
+    /// Stops listing a task's script as running. Its client may have the reply before the job has ended.
+    func noteEnd(of task: ScriptTask) {
+        self.state.withLock { state in
+            if let place = state.running.firstIndex(where: { $0.job.tasks.first === task }) {
+                state.running[place].session = nil
+            }
+        }
+    }
+
+    private func perform(_ job: Job, by process: ScriptProcess) {
+        if let work = job.work { return work(process) }
+        let beganAt = NIODeadline.now()
+        var tasks = job.tasks.filter { $0.beginScript() }
+        while let first = tasks.first {
+            self.setSession(first.session, of: job)
+            ScriptRun.run(tasks, by: process, kill: job.kill)
+            tasks = tasks.filter { !$0.hasEnded && $0.beginScript() }
+        }
+        if !job.isSharable, let hash = job.tasks[0].sharableHash, NIODeadline.now() - beganAt < Self.shortSpan {
+            self.state.withLock { _ = $0.longScripts.remove(hash) }
+        }
+    }
+
     /// Whether a job is waiting for a process.
     var hasWaitingJobs: Bool { self.state.withLock { $0.lines.values.contains { $0.oldest != nil } } }
 
-    /// Records the script that a running job is starting, or nil after its last script. This restarts the timer for
-    /// `SCRIPT KILL`.
-    func setSession(_ session: ScriptSession?, ofJobWith kill: Kill) {
+    /// Records the script that a running job is starting. This restarts the timer for `SCRIPT KILL`.
+    private func setSession(_ session: ScriptSession, of job: Job) {
         self.state.withLock { state in
-            guard let place = state.running.firstIndex(where: { $0.job.kill === kill }) else {
+            guard let place = state.running.firstIndex(where: { $0.job.number == job.number }) else {
                 preconditionFailure("a job that is not running has started a script")
             }
             state.running[place].session = session
@@ -143,7 +223,8 @@ final class ScriptProcesses: Sendable {
     /// Stops the long-running scripts of the users that `isMeant` selects. Returns false if there are none.
     func kill(where isMeant: (UserName?) -> Bool) -> Bool {
         let busy = self.state.withLock { $0.running.filter { .now() - $0.since >= Self.busyAfter }.map(\.job) }
-        let kills = busy.filter { isMeant($0.user) }.compactMap(\.kill)
+        // Scripts that run together are spared. A long one among them is soon interrupted, and then runs alone.
+        let kills = busy.filter { $0.tasks.count == 1 && isMeant($0.user) }.map(\.kill)
         for kill in kills { kill.set() }
         return !kills.isEmpty
     }
@@ -153,7 +234,7 @@ final class ScriptProcesses: Sendable {
         self.pool.submit { _ in
             var next: RunningJob? = first
             while let running = next {
-                running.job.work(running.process)
+                self.perform(running.job, by: running.process)
                 let started = self.finish(running)
                 next = started.first
                 for other in started.dropFirst() { self.runOnThread(other) }

@@ -6,7 +6,10 @@ import GyreRedis
 import GyreSecurity
 import NIOCore
 
-/// The node's side of one job in a script process. It answers the script's calls and enforces its limits.
+/// The node's side of the scripts that run together in a script process. It answers their calls and enforces the limits.
+///
+/// The process runs each script until its next call, and sends all these calls in one batch. It cannot say which script
+/// has exceeded a limit, so scripts that run together are then all interrupted, and run again one by one.
 struct ScriptRun {
     private typealias Trouble = ScriptProcess.Trouble
 
@@ -20,10 +23,17 @@ struct ScriptRun {
     private static let wholeSpan = TimeAmount.seconds(60)
     /// The maximum number of arguments in one call, which is Lua's `LUAI_MAXCSTACK`.
     private static let argumentsMax = 8_000
+    /// The limits on the CPU time and the elapsed time of scripts that run together. They are low, because these scripts
+    /// wait for each other while their keys are locked.
+    private static let sharedProcessorSpan = TimeAmount.milliseconds(40)
+    private static let sharedWholeSpan = TimeAmount.milliseconds(500)
+    /// The limit on the total size of the replies that scripts that run together receive in one batch.
+    private static let sharedBytesMax = 4 << 20
 
     private let process: ScriptProcess
-    private let source: ScriptSource
     private let kill: ScriptProcesses.Kill?
+    /// The source of each slot's script, or nil once that script has ended.
+    private var sources: [ScriptSource?] = []
     private let beganAt = NIODeadline.now()
     private var lookedAt = NIODeadline.now()
     /// The process's CPU time at the first check of the limits. It is not read earlier, so that short scripts avoid the
@@ -31,92 +41,127 @@ struct ScriptRun {
     private var usedBefore: TimeAmount?
     private var calls = 0
 
-    /// Runs a script to completion, or returns the reason why it was stopped.
-    static func run(
-        _ session: ScriptSession, in world: some ScriptWorld, by process: ScriptProcess, kill: ScriptProcesses.Kill
-    ) -> Result<Reply, ReplyError> {
-        let script = session.script
-        var run = ScriptRun(process: process, source: session.source, kill: kill)
-        return run.converse(
-            script.version == .two ? gyre_script_run_resp2 : gyre_script_run_resp3, script.keys, script.arguments,
-            version: script.version, for: session.user
-        ) { $0 == gyre_script_check ? session.check($1) : session.call($1, in: world) }.map(Reply.raw)
+    private var isShared: Bool { self.sources.count > 1 }
+
+    /// Runs the current script of each task, and reports its end to that task. All tasks must have the same user.
+    static func run(_ tasks: [ScriptTask], by process: ScriptProcess, kill: ScriptProcesses.Kill) {
+        var run = ScriptRun(process: process, kill: kill)
+        run.sources = tasks.map(\.session.source)
+        do throws(Trouble) {
+            try process.prepare(for: tasks[0].user)
+            for (slot, task) in tasks.enumerated() {
+                let script = task.session.script
+                let kind = script.version == .two ? gyre_script_run_resp2 : gyre_script_run_resp3
+                run.begin(kind, in: slot, task.session.source, script.keys, script.arguments)
+            }
+            try run.converse { slot, kind, arguments in
+                kind == gyre_script_check ? tasks[slot].session.check(arguments) : tasks[slot].call(arguments)
+            } onResult: { slot, message throws(Trouble) in
+                let reply = try Self.reply(message, tasks[slot].session.script.version)
+                tasks[slot].finishScript(with: .success(.raw(reply)))
+            }
+        } catch {
+            process.end()
+            for (task, source) in zip(tasks, run.sources) where source != nil {
+                if run.isShared {
+                    task.interrupt()
+                } else {
+                    task.finishScript(with: .failure(ReplyError(Self.text(of: error))))
+                }
+            }
+        }
     }
 
     /// Compiles a script or library. Returns the compilation error or the library's functions, and nil for a valid
     /// script.
     static func compile(_ source: ScriptSource, for user: UserName?, by process: ScriptProcess) -> Reply? {
-        var run = ScriptRun(process: process, source: source, kill: nil)
-        switch run.converse(gyre_script_compile, [], [], version: .two, for: user, call: { _, _ in nil }) {
-        case .success(let reply): return reply.readableBytes == 0 ? nil : .raw(reply)
-        case .failure(let error): return .error(error.text)
-        }
-    }
-
-    private mutating func converse(
-        _ kind: gyre_script_kind, _ keys: [ByteBuffer], _ arguments: [ByteBuffer], version: ProtocolVersion,
-        for user: UserName?, call: (gyre_script_kind, Arguments) -> Reply?
-    ) -> Result<ByteBuffer, ReplyError> {
-        let (process, source) = (self.process, self.source)
+        var run = ScriptRun(process: process, kill: nil, sources: [source])
+        var reply = ByteBuffer()
         do throws(Trouble) {
             try process.prepare(for: user)
-            try self.send(kind, value: keys.count, count: 1 + keys.count + arguments.count) { out in
-                out.writeWord {
-                    $0.writeString(source.hash)
-                    if let function = source.function { $0.writeString(":" + String(buffer: function)) }
-                }
-                for word in [keys, arguments].joined() { out.writeWord { $0.writeImmutableBuffer(word) } }
-            }
-            while true {
-                let message = try process.receive { () throws(Trouble) in try self.look() }
-                guard message.kind == gyre_script_result else {
-                    try self.answer(message, call)
-                    continue
-                }
-                if message.value != 0 { process.end() }
-                return .success(try Self.reply(message, version))
+            run.begin(gyre_script_compile, in: 0, source, [], [])
+            try run.converse { _, _, _ in
+                nil
+            } onResult: { _, message throws(Trouble) in
+                reply = try Self.reply(message, .two)
             }
         } catch {
             process.end()
-            if case .tooLong = error, kind == gyre_script_compile, source.function != nil {
-                return .failure(ReplyError("ERR Error registering functions: ERR FUNCTION LOAD timeout"))
+            if case .tooLong = error, source.function != nil {
+                return .error("ERR Error registering functions: ERR FUNCTION LOAD timeout")
             }
-            return .failure(ReplyError(Self.text(of: error)))
+            return .error(Self.text(of: error))
+        }
+        return reply.readableBytes == 0 ? nil : .raw(reply)
+    }
+
+    private func begin(
+        _ kind: gyre_script_kind, in slot: Int, _ source: ScriptSource, _ keys: [ByteBuffer], _ arguments: [ByteBuffer]
+    ) {
+        self.process.append(kind, slot: slot, value: keys.count, count: 1 + keys.count + arguments.count) { out in
+            out.writeWord {
+                $0.writeString(source.hash)
+                if let function = source.function { $0.writeString(":" + String(buffer: function)) }
+            }
+            for key in keys { out.writeWord { $0.writeImmutableBuffer(key) } }
+            for argument in arguments { out.writeWord { $0.writeImmutableBuffer(argument) } }
         }
     }
 
-    private mutating func send(_ kind: gyre_script_kind, value: Int = 0, count: Int, fill: (inout ByteBuffer) -> Void)
-        throws(Trouble)
-    {
+    /// Exchanges batches with the process until all scripts have ended.
+    private mutating func converse(
+        call: (_ slot: Int, gyre_script_kind, Arguments) -> Reply?,
+        onResult: (_ slot: Int, ScriptProcess.Message) throws(Trouble) -> Void
+    ) throws(Trouble) {
         let process = self.process
-        try process.send(kind, value: value, count: count, look: { () throws(Trouble) in try self.look() }, fill: fill)
+        var runningCount = self.sources.count
+        var hasGrown = false
+        while runningCount > 0 {
+            let messages = try process.exchange { () throws(Trouble) in try self.look() }
+            if messages.first?.kind == gyre_script_exhausted { throw .tooLarge }
+            guard messages.count == runningCount else { throw .broken }
+            for message in messages {
+                guard message.slot < self.sources.count, let source = self.sources[message.slot] else { throw .broken }
+                guard message.kind == gyre_script_result else {
+                    try self.answer(message, source, call)
+                    continue
+                }
+                try onResult(message.slot, message)
+                self.sources[message.slot] = nil
+                runningCount -= 1
+                if message.value != 0 { hasGrown = true }
+            }
+        }
+        // An answer is left over if the process has sent a call and a result for one slot.
+        if hasGrown || process.outgoingBytes > 0 { process.end() }
     }
 
     private mutating func answer(
-        _ message: consuming ScriptProcess.Message, _ call: (gyre_script_kind, Arguments) -> Reply?
-    )
-        throws(Trouble)
-    {
+        _ message: consuming ScriptProcess.Message, _ source: ScriptSource,
+        _ call: (Int, gyre_script_kind, Arguments) -> Reply?
+    ) throws(Trouble) {
         var words: [ByteBuffer] = []
         while let word = try message.next(number: { ByteBuffer(string: $0.text) }) {
             guard words.count < Self.argumentsMax else { throw .tooManyArguments }
             words.append(word)
         }
         self.calls += 1
-        let fill: (inout ByteBuffer) -> Void
+        let process = self.process
+        let slot = message.slot
+        func answer(_ fill: (inout ByteBuffer) -> Void) {
+            process.append(gyre_script_answer, slot: slot, count: 1) { $0.writeWord(fill) }
+        }
         switch message.kind {
-        case gyre_script_text: fill = { [code = self.source.code] in $0.writeImmutableBuffer(code) }
-        case gyre_script_sha1: fill = { $0.writeString(ScriptHash.of(words.first ?? ByteBuffer())) }
+        case gyre_script_text: answer { $0.writeImmutableBuffer(source.code) }
+        case gyre_script_sha1: answer { $0.writeString(ScriptHash.of(words.first ?? ByteBuffer())) }
         case gyre_script_call where !words.isEmpty, gyre_script_check where !words.isEmpty:
-            guard let reply = call(message.kind, Arguments(words)) else {
-                return try self.send(gyre_script_abandon, count: 0) { _ in }
+            guard let reply = call(slot, message.kind, Arguments(words)) else {
+                return process.append(gyre_script_abandon, slot: slot, count: 0) { _ in }
             }
-            let version: ProtocolVersion = message.value == 3 ? .three : .two
-            fill = { ReplyEncoder.write(reply, version, into: &$0) }
-        case gyre_script_exhausted: throw .tooLarge
+            answer { ReplyEncoder.write(reply, message.value == 3 ? .three : .two, into: &$0) }
         default: throw .broken
         }
-        try self.send(gyre_script_answer, count: 1) { $0.writeWord(fill) }
+        if self.isShared, process.outgoingBytes > Self.sharedBytesMax { throw .tooLarge }
     }
 
     private static func reply(_ message: consuming ScriptProcess.Message, _ version: ProtocolVersion) throws(Trouble)
@@ -135,7 +180,7 @@ struct ScriptRun {
         return reply
     }
 
-    /// Throws if the script was killed or has exceeded a time limit.
+    /// Throws if the script was killed, or if a time limit is exceeded.
     private mutating func look() throws(Trouble) {
         let now = NIODeadline.now()
         guard now - self.lookedAt >= ScriptProcess.lookInterval else { return }
@@ -144,8 +189,11 @@ struct ScriptRun {
         let used = self.process.processorTime + ScriptProcess.time(of: CLOCK_THREAD_CPUTIME_ID)
         let before = self.usedBefore ?? used
         self.usedBefore = before
-        let allowed = Self.processorSpan + Self.callSpan * min(self.calls, Self.freeCalls)
-        guard used - before <= allowed, now - self.beganAt <= Self.wholeSpan else { throw .tooLong }
+        let allowed =
+            self.isShared
+            ? Self.sharedProcessorSpan : Self.processorSpan + Self.callSpan * min(self.calls, Self.freeCalls)
+        let elapsedMax = self.isShared ? Self.sharedWholeSpan : Self.wholeSpan
+        guard used - before <= allowed, now - self.beganAt <= elapsedMax else { throw .tooLong }
     }
 
     private static func text(of trouble: Trouble) -> String {

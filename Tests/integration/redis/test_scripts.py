@@ -115,6 +115,64 @@ def test_script_kill_stops_one_script_of_a_pipeline(nodes):
     assert (first, second, last) == (1, 2, 3) and is_error(killed, "ERR Script killed by user")
 
 
+def run_together(clients, commands):
+    """Sends all commands before it reads a reply, so that their scripts share a process."""
+    for client, command in zip(clients, commands, strict=True):
+        client.send([command])
+    return [client.reply() for client in clients]
+
+
+def test_interleaved_scripts_have_their_own_state(nodes):
+    script = """
+        local own = tonumber(ARGV[1])
+        rawset(_G, 'mine', own)
+        math.randomseed(own)
+        redis.setresp(2 + own % 2)
+        local first = math.random(1e9)
+        local count
+        for _ = 1, 1 + own % 4 do count = redis.call('incr', KEYS[1]) end
+        local isResp3 = redis.call('get', KEYS[2]) == nil
+        return {rawget(_G, 'mine'), count, isResp3 and 1 or 0, first, math.random(1e9)}"""
+    clients = [nodes[0].client() for _ in range(40)]
+    commands = [["EVAL", script, 2, f"interleaved{number}", f"missing{number}", number] for number in range(len(clients))]
+    random_numbers = [clients[0](*command)[3:] for command in commands]
+    for runs in range(2, 12):
+        expected = [[number, runs * (1 + number % 4), number % 2, *random_numbers[number]] for number in range(len(clients))]
+        assert run_together(clients, commands) == expected
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        LOOP,
+        "local t = {} while true do t[#t+1] = string.rep('x', 1e6) .. #t end",
+        "string.find(string.rep('a',200000), string.rep('a?',200000))",
+    ],
+    ids=["time", "memory", "stack"],
+)
+def test_runaway_script_does_not_fail_or_repeat_its_neighbors(nodes, body):
+    """All clients run the same text, so the node cannot tell in advance which run exceeds a limit."""
+    script = f"redis.call('incr', KEYS[1]) if ARGV[1] == '7' then {body} end return redis.call('incr', KEYS[1])"
+    clients = [nodes[0].client() for _ in range(24)]
+    keys = [f"neighbor{len(body)}:{number}" for number in range(len(clients))]
+    assert clients[0]("EVAL", script, 1, f"warm{len(body)}", 0) == 2
+    replies = run_together(clients, [["EVAL", script, 1, key, number] for number, key in enumerate(keys)])
+    assert replies.pop(7).endswith("; nothing was changed")
+    assert replies == [2] * 23
+    assert clients[0]("MGET", *keys) == ["2"] * 7 + [None] + ["2"] * 16
+
+
+def test_interleaved_scripts_have_the_limits_of_a_single_script(nodes):
+    script = """
+        redis.call('incr', KEYS[1])
+        local large = string.rep('x', 12e6)
+        local matched = select(2, string.find(string.rep('a', 5000), string.rep('a?', 5000)))
+        return {redis.call('incr', KEYS[1]), #large, matched}"""
+    clients = [nodes[0].client() for _ in range(16)]
+    commands = [["EVAL", script, 1, f"demanding{number}"] for number in range(len(clients))]
+    assert run_together(clients, commands) == [[2, 12_000_000, 5000]] * len(clients)
+
+
 def test_only_one_script_creates_an_undeclared_key(nodes):
     """The scripts declare different keys, so only the comparison of the undeclared key orders them."""
     script = "return redis.call('setnx', ARGV[1], KEYS[1])"
