@@ -66,11 +66,13 @@ func tests(_ name: String, _ needs: [Target.Dependency], data: [String] = []) ->
     .testTarget(name: name, dependencies: needs + ["SerialTests"], exclude: data, swiftSettings: settings)
 }
 
-/// The functions of LevelDB whose calls go to CLevelLog: `Version::UpdateStats`, `ReadBlock` and `Table::Open`.
+/// The functions of LevelDB whose calls go to CLevelLog: `Version::UpdateStats`, `ReadBlock`, `Table::Open` and
+/// `InternalKeyComparator::Compare`.
 let wrappedLevelDBFunctions = [
     "_ZN7leveldb7Version11UpdateStatsERKNS0_8GetStatsE",
     "_ZN7leveldb9ReadBlockEPNS_16RandomAccessFileERKNS_11ReadOptionsERKNS_11BlockHandleEPNS_13BlockContentsE",
     "_ZN7leveldb5Table4OpenERKNS_7OptionsEPNS_16RandomAccessFileEmPPS0_",
+    "_ZNK7leveldb21InternalKeyComparator7CompareERKNS_5SliceES3_",
 ]
 
 let package = Package(
