@@ -20,53 +20,62 @@ package struct ByteReader {
 
     /// The number of unread bytes.
     @inlinable
-    package var readableBytes: Int { self.bytes.count - self.offset }
+    package var readableBytes: Int { self.bytes.count &- self.offset }
 
     /// Reads 8 bits.
+    @inline(__always)
     @inlinable
     package mutating func readFixed(as type: UInt8.Type = UInt8.self) throws(DecodeError) -> UInt8 {
         guard self.offset < self.bytes.count else { throw .truncated }
-        defer { self.offset += 1 }
+        defer { self.offset &+= 1 }
         return self.bytes[self.offset]
     }
 
     /// Reads 16 bits, big-endian.
+    @inline(__always)
     @inlinable
     package mutating func readFixed(as type: UInt16.Type = UInt16.self) throws(DecodeError) -> UInt16 {
         guard self.readableBytes >= 2 else { throw .truncated }
-        defer { self.offset += 2 }
+        defer { self.offset &+= 2 }
         return UInt16(bigEndian: self.bytes.loadUnaligned(fromByteOffset: self.offset, as: UInt16.self))
     }
 
     /// Reads 32 bits, big-endian.
+    @inline(__always)
     @inlinable
     package mutating func readFixed(as type: UInt32.Type = UInt32.self) throws(DecodeError) -> UInt32 {
         guard self.readableBytes >= 4 else { throw .truncated }
-        defer { self.offset += 4 }
+        defer { self.offset &+= 4 }
         return UInt32(bigEndian: self.bytes.loadUnaligned(fromByteOffset: self.offset, as: UInt32.self))
     }
 
     /// Reads 64 bits, big-endian.
+    @inline(__always)
     @inlinable
     package mutating func readFixed(as type: UInt64.Type = UInt64.self) throws(DecodeError) -> UInt64 {
         guard self.readableBytes >= 8 else { throw .truncated }
-        defer { self.offset += 8 }
+        defer { self.offset &+= 8 }
         return UInt64(bigEndian: self.bytes.loadUnaligned(fromByteOffset: self.offset, as: UInt64.self))
     }
 
     /// Reads an unsigned LEB128 integer; refuses any form but the shortest, so that equal values have equal bytes.
+    @inline(__always)
     @inlinable
     package mutating func readVarint() throws(DecodeError) -> UInt64 {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
+        let first = try self.readFixed(as: UInt8.self)
+        return first < 0x80 ? UInt64(first) : try self.readRestOfVarint(after: first)
+    }
+
+    @usableFromInline
+    mutating func readRestOfVarint(after first: UInt8) throws(DecodeError) -> UInt64 {
+        var value = UInt64(first & 0x7F)
+        var shift: UInt64 = 7
         while true {
-            guard self.offset < self.bytes.count else { throw .truncated }
-            let byte = self.bytes[self.offset]
-            self.offset += 1
+            let byte = try self.readFixed(as: UInt8.self)
             if shift == 63, byte > 1 { throw .malformedInteger }
             value |= UInt64(byte & 0x7F) &<< shift
             if byte < 0x80 {
-                if byte == 0, shift > 0 { throw .malformedInteger }
+                guard byte > 0 else { throw .malformedInteger }
                 return value
             }
             shift &+= 7
@@ -87,13 +96,15 @@ package struct ByteReader {
     }
 
     /// Skips a field written by `writeCounted` and returns its length. Throws if the length exceeds `bytesMax`.
+    @inline(__always)
     @inlinable
     package mutating func skipCounted(bytesMax: Int) throws(DecodeError) -> Int {
         let length = try self.readVarint()
         guard length <= UInt64(bytesMax) else { throw .tooLong(bytes: length, bytesMax: UInt64(bytesMax)) }
-        guard length <= self.readableBytes else { throw .truncated }
-        self.offset += Int(length)
-        return Int(length)
+        let count = Int(truncatingIfNeeded: length)
+        guard count <= self.readableBytes else { throw .truncated }
+        self.offset &+= count
+        return count
     }
 
     /// The last `count` bytes that were read, as a slice.

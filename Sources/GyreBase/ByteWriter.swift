@@ -53,6 +53,10 @@ package struct ByteWriter: ~Copyable {
         return earlier + [self.finish()]
     }
 
+    /// Whether `bytes` becomes a part of its own instead of being copied.
+    @inline(__always)
+    private func refersTo(_ bytes: ByteBuffer) -> Bool { bytes.readableBytes >= Self.partBytesMin && self.parts != nil }
+
     @inline(never)
     private mutating func appendPart(_ bytes: ByteBuffer) {
         self.buffer.moveWriterIndex(to: self.writerIndex)
@@ -68,7 +72,7 @@ package struct ByteWriter: ~Copyable {
     @inline(__always)
     @inlinable
     package mutating func reserveCapacity(minimumWritableBytes count: Int) {
-        if self.memory.count - self.writerIndex < count { self.grow(by: count) }
+        if self.memory.count &- self.writerIndex < count { self.grow(by: count) }
     }
 
     @inline(never)
@@ -86,35 +90,39 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends 8 bits.
+    @inline(__always)
     @inlinable
     package mutating func writeInteger(_ value: UInt8) {
         self.reserveCapacity(minimumWritableBytes: 1)
         self.memory[self.writerIndex] = value
-        self.writerIndex += 1
+        self.writerIndex &+= 1
     }
 
     /// Appends 16 bits, big-endian.
+    @inline(__always)
     @inlinable
     package mutating func writeInteger(_ value: UInt16) {
         self.reserveCapacity(minimumWritableBytes: 2)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt16.self)
-        self.writerIndex += 2
+        self.writerIndex &+= 2
     }
 
     /// Appends 32 bits, big-endian.
+    @inline(__always)
     @inlinable
     package mutating func writeInteger(_ value: UInt32) {
         self.reserveCapacity(minimumWritableBytes: 4)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt32.self)
-        self.writerIndex += 4
+        self.writerIndex &+= 4
     }
 
     /// Appends 64 bits, big-endian.
+    @inline(__always)
     @inlinable
     package mutating func writeInteger(_ value: UInt64) {
         self.reserveCapacity(minimumWritableBytes: 8)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt64.self)
-        self.writerIndex += 8
+        self.writerIndex &+= 8
     }
 
     /// Overwrites the eight bytes at `index`, which must already be written, with a big-endian value.
@@ -127,43 +135,56 @@ package struct ByteWriter: ~Copyable {
     @inlinable
     package mutating func writeVarint(_ value: UInt64) {
         self.reserveCapacity(minimumWritableBytes: 10)
+        let memory = self.memory
+        var index = self.writerIndex
         var rest = value
         while rest >= 0x80 {
-            self.memory[self.writerIndex] = UInt8(truncatingIfNeeded: rest) | 0x80
-            self.writerIndex += 1
+            memory[index] = UInt8(truncatingIfNeeded: rest) | 0x80
+            index &+= 1
             rest >>= 7
         }
-        self.memory[self.writerIndex] = UInt8(truncatingIfNeeded: rest)
-        self.writerIndex += 1
+        memory[index] = UInt8(truncatingIfNeeded: rest)
+        self.writerIndex = index &+ 1
     }
 
     /// Appends bytes.
+    @inline(__always)
     package mutating func writeBytes(_ bytes: UnsafeRawBufferPointer) {
         guard let start = bytes.baseAddress, bytes.count > 0 else { return }
         self.reserveCapacity(minimumWritableBytes: bytes.count)
         self.memory.baseAddress?.advanced(by: self.writerIndex).copyMemory(from: start, byteCount: bytes.count)
-        self.writerIndex += bytes.count
+        self.writerIndex &+= bytes.count
     }
 
     /// Appends the readable bytes of `bytes`.
     package mutating func writeImmutableBuffer(_ bytes: ByteBuffer) {
-        if bytes.readableBytes >= Self.partBytesMin, self.parts != nil { return self.appendPart(bytes) }
+        if self.refersTo(bytes) { return self.appendPart(bytes) }
         bytes.withUnsafeReadableBytes { self.writeBytes($0) }
     }
 
     /// Appends the length of `bytes` as a varint, then the bytes.
     package mutating func writeCounted(_ bytes: ByteBuffer) {
-        self.writeVarint(UInt64(bytes.readableBytes))
-        self.writeImmutableBuffer(bytes)
+        if self.refersTo(bytes) {
+            self.writeVarint(UInt64(bytes.readableBytes))
+            return self.appendPart(bytes)
+        }
+        bytes.withUnsafeReadableBytes { self.writeCounted(raw: $0) }
+    }
+
+    /// Like `writeCounted(_:)`, for raw bytes.
+    package mutating func writeCounted(raw bytes: UnsafeRawBufferPointer) {
+        if bytes.count < 0x80 {
+            self.writeInteger(UInt8(truncatingIfNeeded: bytes.count))
+        } else {
+            self.writeVarint(UInt64(bytes.count))
+        }
+        self.writeBytes(bytes)
     }
 
     /// Appends the UTF-8 length of `text` as a varint, then the UTF-8 bytes.
     package mutating func writeCounted(_ text: String) {
         var text = text
-        text.withUTF8 { bytes in
-            self.writeVarint(UInt64(bytes.count))
-            self.writeBytes(UnsafeRawBufferPointer(bytes))
-        }
+        text.withUTF8 { self.writeCounted(raw: UnsafeRawBufferPointer($0)) }
     }
 
     /// The hash of what was written from `index` on, under `seed`.

@@ -35,6 +35,11 @@ package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Sixteen hexadecimal digits.
     @usableFromInline package var description: String { hexadecimal(self.rawValue) }
 
+    // swift-format-ignore: NoLeadingUnderscores
+    /// The hash function that `Dictionary` and `Set` call.
+    @inlinable
+    package func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
+
     /// Numerical order, which all nodes use to break ties.
     @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }

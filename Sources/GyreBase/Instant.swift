@@ -7,7 +7,8 @@ package struct Instant: Hashable, Comparable, Sendable {
     @usableFromInline package let nanoseconds: Int64
 
     /// The time at which the process or the simulation started.
-    package static let start = Instant(nanoseconds: 0)
+    @inlinable
+    package static var start: Instant { Instant(nanoseconds: 0) }
     /// Later than every instant that a clock shows.
     package static let distantFuture = Instant(nanoseconds: .max)
 
@@ -41,19 +42,24 @@ package struct TimeSpan: Hashable, Comparable, Sendable {
     /// The length; may be negative.
     @usableFromInline package let nanoseconds: Int64
 
-    package static let zero = TimeSpan(nanoseconds: 0)
+    @inlinable
+    package static var zero: TimeSpan { TimeSpan(nanoseconds: 0) }
 
     @inlinable
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     /// `count` microseconds; saturates.
+    @inlinable
     package static func microseconds(_ count: Int64) -> TimeSpan { TimeSpan(count, unit: 1_000) }
     /// `count` milliseconds; saturates.
+    @inlinable
     package static func milliseconds(_ count: Int64) -> TimeSpan { TimeSpan(count, unit: 1_000_000) }
     /// `count` seconds; saturates.
+    @inlinable
     package static func seconds(_ count: Int64) -> TimeSpan { TimeSpan(count, unit: 1_000_000_000) }
 
-    private init(_ count: Int64, unit: Int64) {
+    @inlinable
+    init(_ count: Int64, unit: Int64) {
         let (product, overflow) = count.multipliedReportingOverflow(by: unit)
         self.nanoseconds = overflow ? (count > 0 ? .max : .min) : product
     }

@@ -35,6 +35,9 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
         @usableFromInline let key: ByteBuffer
 
         init(_ bucket: ByteBuffer, _ key: ByteBuffer) { (self.bucket, self.key) = (bucket, key) }
+
+        @usableFromInline
+        func isEqual(to other: Parts) -> Bool { self.key == other.key && self.bucket == other.bucket }
     }
 
     @usableFromInline let parts: Parts
@@ -66,18 +69,14 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
 
     // swift-format-ignore: NoLeadingUnderscores
-    /// The hash function that `Dictionary` and `Set` call. The token is already a hash, so it is only mixed with the
-    /// table's seed instead of going through SipHash.
+    /// The hash function that `Dictionary` and `Set` call.
     @inlinable
-    package func _rawHashValue(seed: Int) -> Int {
-        let product = (self.token.rawValue ^ UInt64(truncatingIfNeeded: seed))
-            .multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)
-        return Int(truncatingIfNeeded: product.high ^ product.low)
-    }
+    package func _rawHashValue(seed: Int) -> Int { tableHash(self.token.rawValue, seed: seed) }
 
     /// Equal bucket and equal key.
-    @usableFromInline package static func == (a: Self, b: Self) -> Bool {
-        a.token == b.token && (a.parts === b.parts || a.key == b.key && a.bucket == b.bucket)
+    @inlinable
+    package static func == (a: Self, b: Self) -> Bool {
+        a.token == b.token && (a.parts === b.parts || a.parts.isEqual(to: b.parts))
     }
 
     /// Storage order: by token, bucket length, bucket bytes and key bytes.

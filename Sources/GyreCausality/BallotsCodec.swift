@@ -131,14 +131,12 @@ extension Siblings {
         return (try? Siblings(encoded: record))?.ballots[cluster] ?? .zero
     }
 
-    /// Whether merging these siblings into the encoded record `stored` is certain to yield exactly these siblings. The
-    /// versions of `stored` are not decoded.
-    package func replacesAll(ofRecord stored: ByteBuffer) -> Bool {
-        if Self.hasBallots(stored) {
-            guard let usual = Ballots.usual(in: stored), let cluster = ClusterID(rawValue: usual.cluster),
-                self.ballots[cluster] > usual.ballot
-            else { return false }
-        }
-        return (try? Self.context(of: stored)).map(self.replacesAll(of:)) ?? false
+    /// Whether the ballots of two encoded records certainly let `incoming` replace `stored`. Each record must have either no
+    /// ballots or a valid prefix of the usual form.
+    static func ballotsAllow(_ incoming: ByteBuffer, toReplace stored: ByteBuffer) -> Bool {
+        guard self.hasBallots(incoming) else { return !self.hasBallots(stored) }
+        guard let new = Ballots.usual(in: incoming), new.cluster != 0, new.ballot > .zero else { return false }
+        guard self.hasBallots(stored) else { return true }
+        return Ballots.usual(in: stored).map { $0.cluster == new.cluster && $0.ballot < new.ballot } ?? false
     }
 }

@@ -3,36 +3,69 @@ package import NIOCore
 
 /// The name of a *control field*, a metadata field for internal use. It starts with a zero byte, and clients never see
 /// it.
-struct ControlField {
-    let name: StaticString
-
-    private init(_ name: StaticString) { self.name = name }
-
+enum ControlField: UInt8 {
     /// An encoded `Counter`.
-    static let tally = ControlField("\0tally")
+    case tally
     /// Present if the value is the sum of a counter, rather than a value that a client set.
-    static let summed = ControlField("\0sum")
+    case summed
     /// The put adds the number in this field instead of storing its value.
-    static let addition = ControlField("\0add")
+    case addition
     /// The `Counter` that the writer has read. The coordinator removes it before storing the version.
-    static let read = ControlField("\0read")
+    case read
     /// The put deletes its key.
-    static let end = ControlField("\0end")
+    case end
     /// The value is a journal that ends at this mark.
-    static let journal = ControlField("\0journal")
+    case journal
     /// The put appends to the journal that ends at this mark.
-    static let appends = ControlField("\0appends")
+    case appends
     /// A `JournalTrim`. The coordinator removes it before storing the version.
-    static let trim = ControlField("\0trim")
+    case trim
     /// A `Lifetime`.
-    static let lifetime = ControlField("\0life")
+    case lifetime
     /// A `VersionVector` of the writes that were seen by a put or delete that replaced a collection. A merge removes
     /// the members that those writes added.
-    static let seen = ControlField("\0seen")
+    case seen
     /// The original expiry of a retired (long expired) version, and whether its value was dropped.
-    static let retired = ControlField("\0retired")
+    case retired
     /// An `Intent`. The coordinator removes it before storing the version.
-    static let intent = ControlField("\0intent")
+    case intent
+
+    var name: StaticString {
+        switch self {
+        case .tally: "\0tally"
+        case .summed: "\0sum"
+        case .addition: "\0add"
+        case .read: "\0read"
+        case .end: "\0end"
+        case .journal: "\0journal"
+        case .appends: "\0appends"
+        case .trim: "\0trim"
+        case .lifetime: "\0life"
+        case .seen: "\0seen"
+        case .retired: "\0retired"
+        case .intent: "\0intent"
+        }
+    }
+
+    /// The field's bit in a set of fields.
+    var bit: UInt16 { 1 &<< UInt16(self.rawValue) }
+
+    /// The field with this name, or nil if there is none.
+    init?(named name: UnsafeRawBufferPointer) {
+        guard name.count > 1 else { return nil }
+        switch name[1] {
+        case UInt8(ascii: "a"): self = name.count == 4 ? .addition : .appends
+        case UInt8(ascii: "e"): self = .end
+        case UInt8(ascii: "i"): self = .intent
+        case UInt8(ascii: "j"): self = .journal
+        case UInt8(ascii: "l"): self = .lifetime
+        case UInt8(ascii: "r"): self = name.count == 5 ? .read : .retired
+        case UInt8(ascii: "s"): self = name.count == 4 ? .summed : .seen
+        case UInt8(ascii: "t"): self = name.count == 5 ? .trim : .tally
+        default: return nil
+        }
+        guard name.isEqual(to: self.name) else { return nil }
+    }
 }
 
 extension VersionMetadata {
@@ -52,29 +85,28 @@ extension VersionMetadata {
     }
 
     /// Whether this is the metadata of a put that deletes its key.
-    package var isEnding: Bool { self.control(.end) != nil }
+    package var isEnding: Bool { self.has(.end) }
     /// The amount that the put adds to a counter, or nil if it is not an increment.
     package var increment: Int64? { self.control(.addition).flatMap { $0.getInteger(at: $0.readerIndex) } }
 
     /// Whether the metadata has control fields.
-    var hasControls: Bool {
-        self.walk { walk in
-            var isControl = false
-            while let (name, _) = walk.next() { isControl = walk[name].first == 0 }
-            return isControl
-        } ?? false
-    }
+    var hasControls: Bool { self.summary.hasControls }
+
+    /// Whether the control field is present.
+    func has(_ field: ControlField) -> Bool { self.summary.controls & field.bit != 0 }
 
     /// The value of a control field. A long value is stored in several fields of the same name, which are concatenated.
-    func control(_ field: ControlField) -> ByteBuffer? {
+    @inline(__always)
+    func control(_ field: ControlField) -> ByteBuffer? { self.has(field) ? self.value(named: field.name) : nil }
+
+    private func value(named wanted: StaticString) -> ByteBuffer? {
         self.walk { walk in
-            var (found, isControl): (ByteBuffer?, Bool) = (nil, false)
+            var found: ByteBuffer?
             while let (name, value) = walk.next() {
-                isControl = walk[name].first == 0
-                guard walk.has(field.name, at: name) else { continue }
+                guard walk[name].isEqual(to: wanted) else { continue }
                 if found?.writeBytes(walk[value]) == nil { found = self.slice(value) }
             }
-            return isControl ? found : nil
+            return found
         }
     }
 
@@ -87,10 +119,15 @@ extension VersionMetadata {
         let pieceBytes = Self.fieldBytesMax - 16
         let added = controls.reduce(0) { $0 + max(0, $1.1.readableBytes - 1) / pieceBytes + 1 }
         guard added <= Self.storedFieldsMax else { return self.with([]) }
+        let replaced = old?.reduce(0 as UInt16) { $0 | $1.bit }
         func stays(_ name: Range<Int>, _ walk: Walk) -> Bool {
-            walk[name].first != 0 || old?.contains { walk.has($0.name, at: name) } == false
+            guard walk[name].first == 0 else { return true }
+            guard let replaced else { return false }
+            return (ControlField(named: walk[name])?.bit ?? 0) & replaced == 0
         }
-        var writer = ByteWriter(capacity: 128 + self.encodedBytesMax)
+        let addedBytes = controls.reduce(added * 12) { $0 + $1.1.readableBytes }
+        // The writer needs ten spare bytes to append a varint.
+        var writer = ByteWriter(capacity: self.encodedBytesMax + addedBytes + 10)
         if self.isEmpty { writer.writeInteger(UInt16(added)) }
         self.walk { walk -> Void? in
             var (ahead, count) = (walk, added)
@@ -115,7 +152,9 @@ extension VersionMetadata {
                 }
             }
         }
-        return VersionMetadata(encoded: writer.finish())
+        let metadata = VersionMetadata(encoded: writer.finish())
+        invariant(controls.allSatisfy { metadata.has($0.0) }, "the name of a control field is not recognized")
+        return metadata
     }
 
     /// A copy with only the collection type and the control fields that `Heads` needs to merge siblings.
@@ -136,12 +175,5 @@ extension Version {
     /// A copy without control fields.
     package var withoutControls: Version {
         self.metadata.hasControls ? self.with(metadata: self.metadata.with([]), value: self.value) : self
-    }
-}
-
-extension ByteWriter {
-    fileprivate mutating func writeCounted(raw bytes: UnsafeRawBufferPointer) {
-        self.writeVarint(UInt64(bytes.count))
-        self.writeBytes(bytes)
     }
 }

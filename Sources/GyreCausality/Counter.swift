@@ -154,7 +154,7 @@ package struct Counter: Hashable, Sendable {
     package init(_ version: Version) {
         if let field = version.metadata.control(.tally), let counter = Counter(encoded: field) { self = counter }
         // A version that a plain put wrote uses its value as the base.
-        if self.base == nil, version.metadata.control(.summed) == nil, !version.isGone {
+        if self.base == nil, !version.metadata.has(.summed), !version.isGone {
             self.base = Base(time: Lifetime(version).date, dot: version.dot, value: Self.number(version.value))
         }
     }
@@ -223,7 +223,7 @@ package struct Counter: Hashable, Sendable {
     /// The versions that a put supersedes. An increment without a `read` control field is added to the coordinator's
     /// local record, so it must supersede only the versions in that record.
     package static func superseded(by metadata: VersionMetadata, seen: Seen) -> Seen {
-        guard case .given = seen, metadata.control(.addition) != nil, metadata.control(.read) == nil,
+        guard case .given = seen, metadata.has(.addition), !metadata.has(.read),
             metadata.intent.map({ $0.has(.prepared) || $0.has(.hyperLogLog) }) != true
         else {
             return seen
@@ -347,7 +347,10 @@ package struct Counter: Hashable, Sendable {
                 let value = kind == 1 ? nil : kind == 3 ? 0 : Int64(bitPattern: try reader.readFixed(as: UInt64.self))
                 self.base = Base(time: time, dot: dot, value: value, isOver: kind == 3)
             }
-            for _ in 0..<(try reader.readVarint()) {
+            let count = try reader.readVarint()
+            // A part takes at least 12 bytes, so a forged count cannot reserve much.
+            self.parts.reserveCapacity(min(Int(clamping: count), reader.readableBytes / 12))
+            for _ in 0..<count {
                 let author = NodeID(rawValue: try reader.readFixed(as: UInt64.self))
                 if let last = self.parts.last, last.author >= author { return nil }
                 var part = Part()

@@ -140,6 +140,7 @@ extension VersionMetadata {
 
 extension Version {
     /// The mark at the end of the journal, or nil if the value is not a journal.
+    @inline(__always)
     package var journal: JournalMark? { self.metadata.control(.journal).flatMap(JournalMark.init) }
 
     /// The number of journal bytes that this version omits before its value. It is zero unless the version is a tail.

@@ -240,12 +240,6 @@ extension Siblings {
         return MergeOutcome(changed: true, clashed: outcome.clashed)
     }
 
-    /// Whether merging these siblings into a record with the context `known` yields exactly these siblings. That is the
-    /// case if this context covers `known`, and `known` covers none of these versions.
-    package func replacesAll(of known: VersionVector) -> Bool {
-        self.context.descends(from: known) && self.versions.allSatisfy { !known.covers($0.dot) }
-    }
-
     /// Removes the versions that `other` has seen and no longer has, and resolves clashes. Both lists are sorted, so
     /// one pass suffices.
     @discardableResult

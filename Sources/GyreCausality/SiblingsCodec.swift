@@ -174,6 +174,58 @@ extension Siblings {
         return (writer.finish(), context)
     }
 
+    /// Checks, without allocating, that `incoming` is a well-formed record with one version, and that merging it into
+    /// `stored` is certain to yield exactly `incoming`. Returns its header if so, and nil if a merge must decide.
+    ///
+    /// The new context must cover the stored one, and the stored context must not cover the new version.
+    package static func summary(of incoming: ByteBuffer, ifItReplaces stored: ByteBuffer) -> SiblingsSummary? {
+        guard self.ballotsAllow(incoming, toReplace: stored) else { return nil }
+        var reader = ByteReader(incoming)
+        do throws(DecodeError) {
+            let summary = try self.readSummary(from: &reader)
+            guard summary.versionCount == 1, !summary.hasJournal,
+                let dot = try self.readNewDot(from: &reader, after: stored)
+            else { return nil }
+            let version = try Version(dot: dot, decodingContent: &reader)
+            try reader.requireEnd()
+            return version.journal == nil && (version.expiry != nil) == summary.hasExpiry ? summary : nil
+        } catch {
+            return nil
+        }
+    }
+
+    /// Reads a record's context and its first dot. Returns nil unless that context covers the one of `stored` and the dot,
+    /// and the context of `stored` does not cover the dot.
+    private static func readNewDot(from reader: inout ByteReader, after stored: ByteBuffer) throws(DecodeError) -> Dot?
+    {
+        var context = reader
+        guard VersionVector.skip(in: &reader) else { return nil }
+        let authorIndex = try reader.readVarint()
+        let counter = try reader.readVarint()
+        var storedContext = ByteReader(stored)
+        _ = try self.readSummary(from: &storedContext)
+        var storedLeft = try VersionVector.readCount(from: &storedContext)
+        var storedEntry = storedLeft > 0 ? try VersionVector.readEntry(from: &storedContext, after: nil) : nil
+        var previous: Dot?
+        var dot: Dot?
+        // Both contexts are sorted by node. A stored entry whose node the new context lacks is never passed.
+        for index in 0..<(try VersionVector.readCount(from: &context)) {
+            let entry = try VersionVector.readEntry(from: &context, after: previous)
+            previous = entry
+            var storedCounter: UInt64 = 0
+            if let known = storedEntry, known.node == entry.node {
+                storedCounter = known.counter
+                storedLeft -= 1
+                storedEntry = storedLeft > 0 ? try VersionVector.readEntry(from: &storedContext, after: known) : nil
+            }
+            guard entry.counter >= storedCounter else { return nil }
+            guard UInt64(index) == authorIndex else { continue }
+            guard counter > storedCounter, counter <= entry.counter else { return nil }
+            dot = Dot(node: entry.node, counter: counter)
+        }
+        return storedLeft == 0 ? dot : nil
+    }
+
     /// Decodes only the header, in constant time and without allocating. The rest is not validated.
     package static func peek(_ buffer: ByteBuffer) throws(DecodeError) -> SiblingsSummary {
         var reader = ByteReader(buffer)

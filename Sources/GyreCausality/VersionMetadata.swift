@@ -25,6 +25,16 @@ package struct VersionMetadata: Hashable, Sendable {
     /// The metadata is kept encoded, so that decoding and copying allocate nothing. Empty metadata is nil rather than
     /// an empty buffer: all empty buffers share one reference count, on which threads would contend.
     private let bytes: ByteBuffer?
+    let summary: Summary
+
+    /// What the merge rules ask of every version. It is computed once, from `bytes`.
+    struct Summary: Hashable {
+        /// The `ControlField.bit` of each control field.
+        var controls: UInt16 = 0
+        /// Whether the last field is a control field. Otherwise no field counts as one.
+        var hasControls = false
+        var collectionKind: Collection.Kind?
+    }
 
     /// The content type, not interpreted; empty when the client gave none.
     package var contentType: ByteBuffer { self.walk { $0.type }.map(self.slice) ?? ByteBuffer() }
@@ -41,7 +51,7 @@ package struct VersionMetadata: Hashable, Sendable {
     }
 
     /// No content type and no fields.
-    package static var none: VersionMetadata { VersionMetadata(encoded: nil) }
+    package static var none: VersionMetadata { VersionMetadata() }
 
     /// The longest content type.
     package static let contentTypeBytesMax = 255
@@ -52,8 +62,27 @@ package struct VersionMetadata: Hashable, Sendable {
     /// The maximum size of one field's name and value together.
     package static let fieldBytesMax = 4_096
 
+    private init() {
+        self.bytes = nil
+        self.summary = Summary()
+    }
+
     /// `bytes` must be a valid encoding. It is not checked.
-    init(encoded bytes: ByteBuffer?) { self.bytes = bytes?.readableBytes == 2 ? nil : bytes }
+    init(encoded bytes: ByteBuffer?) {
+        self.bytes = bytes?.readableBytes == 2 ? nil : bytes
+        self.summary = self.bytes?.withUnsafeReadableBytes(Self.summary) ?? Summary()
+    }
+
+    private static func summary(of bytes: UnsafeRawBufferPointer) -> Summary {
+        var walk = Walk(bytes)
+        var summary = Summary(collectionKind: Collection.Kind(contentType: walk[walk.type]))
+        while let (name, _) = walk.next() {
+            summary.hasControls = walk[name].first == 0
+            summary.controls |= ControlField(named: walk[name])?.bit ?? 0
+        }
+        if !summary.hasControls { summary.controls = 0 }
+        return summary
+    }
 
     /// Creates metadata from a client's values. Throws if a limit is exceeded.
     package init(contentType: ByteBuffer, fields: [MetadataField]) throws(DecodeError) {
@@ -120,29 +149,23 @@ package struct VersionMetadata: Hashable, Sendable {
         }
 
         /// The byte ranges of the next field, or nil at the end.
+        @inline(__always)
         mutating func next() -> (name: Range<Int>, value: Range<Int>)? {
             self.offset < self.bytes.count ? (self.counted(), self.counted()) : nil
         }
 
-        subscript(_ part: Range<Int>) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: self.bytes[part]) }
-
-        func has(_ text: StaticString, at part: Range<Int>) -> Bool {
-            guard part.count == text.utf8CodeUnitCount else { return false }
-            let (stored, other) = (self[part], UnsafeRawBufferPointer(start: text.utf8Start, count: part.count))
-            func isSame(at offset: Int) -> Bool {
-                stored.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-                    == other.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-            }
-            guard part.count >= 8 else { return stored.elementsEqual(other) }
-            // Compare eight bytes at a time. Start with the end, where content types differ.
-            return isSame(at: part.count - 8) && (0..<part.count / 8).allSatisfy { isSame(at: $0 * 8) }
+        @inline(__always)
+        subscript(_ part: Range<Int>) -> UnsafeRawBufferPointer {
+            UnsafeRawBufferPointer(
+                start: self.bytes.baseAddress?.advanced(by: part.lowerBound), count: part.upperBound &- part.lowerBound)
         }
 
+        @inline(__always)
         private mutating func counted() -> Range<Int> {
             let first = Int(self.bytes[self.offset])
-            let start = self.offset + (first < 0x80 ? 1 : 2)
-            self.offset = start + (first < 0x80 ? first : first & 0x7F | Int(self.bytes[start - 1]) << 7)
-            return start..<self.offset
+            let start = self.offset &+ (first < 0x80 ? 1 : 2)
+            self.offset = start &+ (first < 0x80 ? first : first & 0x7F | Int(self.bytes[start &- 1]) << 7)
+            return Range(uncheckedBounds: (start, self.offset))
         }
     }
 
@@ -159,5 +182,25 @@ package struct VersionMetadata: Hashable, Sendable {
     /// The bytes of a range that a `Walk` returned.
     func slice(_ part: Range<Int>) -> ByteBuffer {
         self.bytes.flatMap { $0.getSlice(at: $0.readerIndex + part.lowerBound, length: part.count) } ?? ByteBuffer()
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Whether these are the bytes of `text`. The comparison starts at the end, where content types differ.
+    @inline(__always)
+    func isEqual(to text: StaticString) -> Bool {
+        guard self.count == text.utf8CodeUnitCount else { return false }
+        let other = UnsafeRawPointer(text.utf8Start)
+        var end = self.count
+        while end >= 4 {
+            end &-= 4
+            let word = self.loadUnaligned(fromByteOffset: end, as: UInt32.self)
+            if word != other.loadUnaligned(fromByteOffset: end, as: UInt32.self) { return false }
+        }
+        while end > 0 {
+            end &-= 1
+            if self[end] != other.load(fromByteOffset: end, as: UInt8.self) { return false }
+        }
+        return true
     }
 }

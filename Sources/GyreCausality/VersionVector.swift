@@ -178,21 +178,37 @@ extension VersionVector {
     ///
     /// Refuses every other form: unsorted or repeated nodes, a counter of zero, more than `actorsMax` entries.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let count = try Self.readCount(from: &buffer)
+        var entries: [Dot] = []
+        entries.reserveCapacity(count)
+        var previous: Dot?
+        for _ in 0..<count {
+            let entry = try Self.readEntry(from: &buffer, after: previous)
+            entries.append(entry)
+            previous = entry
+        }
+        self.init(sorted: entries)
+    }
+
+    /// Reads the number of entries, with which an encoded vector begins.
+    @inline(__always)
+    static func readCount(from buffer: inout ByteReader) throws(DecodeError) -> Int {
         let count = try buffer.readVarint()
         guard count <= UInt64(Self.actorsMax) else {
             throw .tooMany(count: count, countMax: UInt64(Self.actorsMax))
         }
         // A forged count must not reserve more memory than the remaining bytes could fill.
         guard Int(count) * Self.entryBytesMin <= buffer.readableBytes else { throw .truncated }
-        var entries: [Dot] = []
-        entries.reserveCapacity(Int(count))
-        for _ in 0..<Int(count) {
-            let node = NodeID(rawValue: try buffer.readFixed(as: UInt64.self))
-            let counter = try buffer.readVarint()
-            guard counter >= 1 else { throw .invalid(field: "version vector counter") }
-            if let last = entries.last, last.node >= node { throw .invalid(field: "version vector order") }
-            entries.append(Dot(node: node, counter: counter))
-        }
-        self.init(sorted: entries)
+        return Int(count)
+    }
+
+    /// Reads the entry that follows `previous` in an encoded vector.
+    @inline(__always)
+    static func readEntry(from buffer: inout ByteReader, after previous: Dot?) throws(DecodeError) -> Dot {
+        let node = NodeID(rawValue: try buffer.readFixed(as: UInt64.self))
+        let counter = try buffer.readVarint()
+        guard counter >= 1 else { throw .invalid(field: "version vector counter") }
+        if let previous, previous.node >= node { throw .invalid(field: "version vector order") }
+        return Dot(node: node, counter: counter)
     }
 }

@@ -262,15 +262,15 @@ final class CollectionCache {
         for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true, hasIntent: Bool = true,
         then: @escaping (Result<[WriteRequest], KeyError>) -> Void
     ) {
-        let rules = keys.map { hasIntent && self.store.mergesByRules($0.name) }
+        let rules = SmallArray(keys.indices.lazy.map { hasIntent && self.store.mergesByRules(keys[$0].name) })
         let removalTime = self.store.removalTime.milliseconds
         let isLinked = self.store.isLinked
         @Sendable func encode(upTo most: Int) -> Result<[WriteRequest], KeyError> {
             Result { () throws(KeyError) in
                 var writes: [WriteRequest] = []
-                for (key, byRules) in zip(keys, rules) {
-                    let request = try key.request(
-                        id, mayAppend: mayAppend, byRules: byRules, wholeBytesMax: most, removalTime: removalTime,
+                for index in keys.indices {
+                    let request = try keys[index].request(
+                        id, mayAppend: mayAppend, byRules: rules[index], wholeBytesMax: most, removalTime: removalTime,
                         isLinked: isLinked)
                     if case .write(let write) = request { writes.append(write) }
                 }
@@ -300,7 +300,10 @@ final class CollectionCache {
         // Without a lock, other writes can come between the read and this write. This write can therefore neither
         // append to the journal nor carry an `Intent`.
         let isIsolated = sender?.takesLock ?? true
-        self.requests(for: [key], id, mayAppend: mayAppend && isIsolated, hasIntent: isIsolated) { result in
+        let keys = [key]
+        let lock = key.lock
+        let wasLarge = key.wasLarge
+        self.requests(for: keys, id, mayAppend: mayAppend && isIsolated, hasIntent: isIsolated) { result in
             let request: ClientRequest?
             do throws(KeyError) { request = try result.get().first.map(ClientRequest.write) } catch {
                 return then(.key(error))
@@ -308,14 +311,14 @@ final class CollectionCache {
             guard let request else { return then(nil) }
             // Refuse the write if the lease has expired. After a long pause the node has forgotten the lock, and would
             // not know that the write depends on a read under it.
-            if let lock = key.lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
+            if let lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
             let again =
-                request.isAppending ? { self.write(key, id, mayAppend: false, through: sender, then: then) } : nil
+                request.isAppending ? { self.write(keys[0], id, mayAppend: false, through: sender, then: then) } : nil
             self.ask(request, through: sender, timeout: self.timeouts.locked) { response in
                 if case .stored = response { return then(nil) }
                 // Do not fall back to writing a large collection in full, which would take longer than any lease.
-                if key.wasLarge, Failure(response).isRetryableConflict { return then(.failed(.overloaded)) }
-                if let again, response.refusesAppending, !key.wasLarge { return again() }
+                if wasLarge, Failure(response).isRetryableConflict { return then(.failed(.overloaded)) }
+                if let again, response.refusesAppending, !wasLarge { return again() }
                 then(.failed(Failure(response)))
             }
         }

@@ -98,6 +98,9 @@ package final class Executor {
         package let rawValue: UInt8
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
+        /// A write of one key.
+        package static let plain: Mode = []
+
         /// The work changes nothing. It runs without locks, and again under locks if it may have seen only part of
         /// another transaction's writes.
         package static let readOnly = Mode(rawValue: 1)

@@ -77,11 +77,11 @@ package struct KeyState: Sendable {
     /// if `pages` is set.
     private(set) var value: ByteBuffer?
     /// The string, if it was read from a journal or is large and was changed in part.
-    private(set) var pages: PagedString?
+    @Indirect private(set) var pages: PagedString?
     /// The ranges of `pages` written since the journal was read, or nil if the string does not continue a journal.
     private(set) var writtenRanges: [Range<Int>]?
     /// The collection, which is decoded on first access.
-    private(set) var members: Collection?
+    @Indirect private(set) var members: Collection?
     private(set) var edit = Edit.none
     /// Whether the value that was read has been replaced or deleted entirely.
     private(set) var isReplaced = false
@@ -134,7 +134,9 @@ package struct KeyState: Sendable {
             else { throw .corrupt }
             self.kind = latest.collectionKind
             let stored = Stored(latest, isHead || latest.journal == nil ? nil : journal(latest))
-            (self.context, self.stored, self.members) = (siblings.context, stored, stored.journal?.all)
+            self.context = siblings.context
+            self.stored = stored
+            if let journal = stored.journal { self.members = journal.all }
             // A deleted counter or collection is stored as an expired value. Hide it even if the clock is far behind.
             guard !latest.metadata.isEnding else { return }
             (self.value, self.expiry) = (latest.value, latest.expiry?.milliseconds)

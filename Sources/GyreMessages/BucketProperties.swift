@@ -23,7 +23,9 @@ package struct BucketName: Hashable, Comparable, Sendable {
     package static func isRedisDatabase(_ bytes: ByteBuffer) -> Bool {
         guard (5...8).contains(bytes.readableBytes) else { return false }
         return bytes.withUnsafeReadableBytes { name in
-            guard name.starts(with: "redis".utf8) else { return false }
+            // The hexadecimal digits are "redi".
+            let start = UInt32(bigEndian: name.loadUnaligned(as: UInt32.self))
+            guard start == 0x7265_6469, name[4] == UInt8(ascii: "s") else { return false }
             if name.count == 5 { return true }
             guard name.count > 6, name[5] == UInt8(ascii: ":") else { return false }
             if name.count == 7 { return (UInt8(ascii: "1")...UInt8(ascii: "9")).contains(name[6]) }

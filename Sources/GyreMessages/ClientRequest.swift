@@ -15,6 +15,12 @@ package struct RequestID: Hashable, Sendable {
         self.client = client
         self.sequence = sequence
     }
+
+    // swift-format-ignore: NoLeadingUnderscores
+    /// The hash function that `Dictionary` and `Set` call.
+    package func _rawHashValue(seed: Int) -> Int {
+        tableHash(self.sequence, seed: tableHash(self.client, seed: seed))
+    }
 }
 
 /// How many replicas an operation asks for (the R or W of Dynamo §4.5).

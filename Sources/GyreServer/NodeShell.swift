@@ -32,6 +32,8 @@ final class NodeShell {
     private var effects: [NodeEffect] = []
     private var isStepping = false
     private var inputsWaiting: [NodeInput] = []
+    /// The queued inputs that `endTurn` is processing, in reverse order.
+    private var inputsDue: [NodeInput] = []
 
     private let submit: ([StorageRequest]) -> Int
     private let lookUp: (ObjectName, ReadDepth) -> StorageOutcome?
@@ -380,18 +382,13 @@ final class NodeShell {
     /// Performs the effects of a step, and then processes the inputs that were queued meanwhile.
     private func endTurn(_ effects: inout [NodeEffect]) {
         self.carryOut(&effects)
-        var next = 0
-        while next < self.inputsWaiting.count {
-            // Move the input out, which is cheaper than a copy.
-            var input = NodeInput.tick
-            swap(&input, &self.inputsWaiting[next])
-            next += 1
-            if next * 2 >= self.inputsWaiting.count {
-                self.inputsWaiting.removeFirst(next)
-                next = 0
+        while !self.inputsWaiting.isEmpty {
+            swap(&self.inputsWaiting, &self.inputsDue)
+            if self.inputsDue.count > 1 { self.inputsDue.withUnsafeMutableBufferPointer { $0.reverse() } }
+            while let input = self.inputsDue.popLast() {
+                self.step(input, into: &effects)
+                self.carryOut(&effects)
             }
-            self.step(input, into: &effects)
-            self.carryOut(&effects)
         }
         self.isStepping = false
     }

@@ -254,19 +254,17 @@ package enum RecordRules {
             return RecordDecision(.merged(digest, clash: false, change: nil))
         }
         if case .corrupt = stored, !heals { return RecordDecision(.refused(.corrupt)) }
+        // The usual case: the incoming record supersedes the stored one, so neither is decoded.
+        if case .present(let old) = stored, let summary = Siblings.summary(of: incoming, ifItReplaces: old.body) {
+            let record = ObjectRecord(
+                body: incoming, digest: digest, versionCount: summary.versionCount, hasExpiry: summary.hasExpiry)
+            return RecordDecision(
+                .merged(digest, clash: false, change: RecordChange(stored, after: record)), write: record)
+        }
         let decoded = self.decoded(incoming)
         if let decoded, let decision = self.mergeTails(stored, decoded, name: name) { return decision }
         var mine: Siblings?
         if case .present(let record) = stored {
-            // The usual case: the incoming record supersedes the stored one, so its bytes are stored unchanged. The
-            // replaced versions are not decoded.
-            if let theirs = decoded, !theirs.versions.isEmpty || theirs.ballots.isEmpty,
-                theirs.replacesAll(ofRecord: record.body)
-            {
-                let record = self.record(of: theirs, as: incoming, digest)
-                return RecordDecision(
-                    .merged(digest, clash: false, change: RecordChange(stored, after: record)), write: record)
-            }
             mine = self.decoded(record.body)
             if mine == nil, !heals { return RecordDecision(.refused(.corrupt)) }
         }

@@ -107,10 +107,15 @@ package enum StorageKey {
 
     /// The storage key of a transaction record: table, then the key that the node chose.
     package static func transaction(_ key: ByteBuffer) -> ByteBuffer {
-        var buffer = ByteWriter()
-        buffer.writeInteger(StorageTable.transactions.rawValue)
-        buffer.writeImmutableBuffer(key)
-        return buffer.finish()
+        var writer = ByteWriter()
+        self.writeTransaction(key, into: &writer)
+        return writer.finish()
+    }
+
+    /// Appends the key that `transaction(_:)` returns.
+    package static func writeTransaction(_ key: ByteBuffer, into writer: inout ByteWriter) {
+        writer.writeInteger(StorageTable.transactions.rawValue)
+        writer.writeImmutableBuffer(key)
     }
 
     /// The storage key of a Merkle tree checkpoint: table, `number` (4 bytes, big-endian).

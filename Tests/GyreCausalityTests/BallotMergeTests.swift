@@ -96,11 +96,36 @@ struct BallotMergeTests {
     func theShortcutOfAMergeEqualsTheGeneralPath(seed: UInt64, isPlain: Bool) throws {
         var taken = 0
         try self.forEachTriple(seed: seed, retires: true, isPlain: isPlain) { held, incoming, _ in
-            guard incoming.replacesAll(ofRecord: held.encoded) else { return }
+            guard Siblings.summary(of: incoming.encoded, ifItReplaces: held.encoded) != nil else { return }
             if !held.ballots.isEmpty { taken += 1 }
             #expect(held.merged(incoming) == incoming)
         }
         #expect(taken > 0 || !isPlain)
+    }
+
+    /// A replica stores these bytes unchanged, so the shortcut must accept nothing that the decoder refuses.
+    @Test(arguments: seeds.prefix(2))
+    func theShortcutOfAMergeRefusesMalformedRecords(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        var accepted = 0
+        try self.forEachTriple(seed: seed, retires: true, isPlain: true) { held, incoming, _ in
+            let stored = held.encoded
+            let original = Array(incoming.encoded.readableBytesView)
+            guard Siblings.summary(of: incoming.encoded, ifItReplaces: stored) != nil else { return }
+            #expect(Siblings.summary(of: ByteBuffer(bytes: original + [0]), ifItReplaces: stored) == nil)
+            for index in original.indices {
+                #expect(Siblings.summary(of: ByteBuffer(bytes: original[..<index]), ifItReplaces: stored) == nil)
+                var bytes = original
+                bytes[index] = random.chance(1, in: 4) ? 0 : bytes[index] ^ (1 << UInt8(random.below(8)))
+                let changed = ByteBuffer(bytes: bytes)
+                guard let summary = Siblings.summary(of: changed, ifItReplaces: stored) else { continue }
+                let decoded = try Siblings(encoded: changed)
+                #expect(held.merged(decoded) == decoded)
+                #expect(summary.hasExpiry == (decoded.versions[0].expiry != nil))
+                accepted += 1
+            }
+        }
+        #expect(accepted > 0)
     }
 
     @Test(arguments: seeds, [false, true])

@@ -115,7 +115,8 @@ struct CausalEpisode {
             if let decoded = try? Siblings(encoded: buffer) { source.siblings = decoded }
         }
         // Engines store what replaces all as it came; every other time it is done here too, for the histories to judge.
-        if self.steps % 2 == 0, source.siblings.replacesAll(of: self.replicas[replica].siblings.context) {
+        let stored = self.replicas[replica].siblings.encoded
+        if self.steps % 2 == 0, Siblings.summary(of: source.siblings.encoded, ifItReplaces: stored) != nil {
             self.replicas[replica].siblings = source.siblings
             self.replacements += 1
         } else {

@@ -16,11 +16,14 @@ extension Collection.Kind {
 
     /// The kind of collection that `metadata` describes, or nil if it describes no collection.
     package init?(_ metadata: VersionMetadata) {
-        let found = metadata.walk { walk in
-            walk.type.isEmpty ? nil : Self.allCases.first { walk.has($0.contentType, at: walk.type) }
-        }
-        guard let found else { return nil }
-        self = found
+        guard let kind = metadata.summary.collectionKind else { return nil }
+        self = kind
+    }
+
+    init?(contentType: UnsafeRawBufferPointer) {
+        guard !contentType.isEmpty, let kind = Self.allCases.first(where: { contentType.isEqual(to: $0.contentType) })
+        else { return nil }
+        self = kind
     }
 
     private static let metadata = Self.allCases.map {

@@ -58,7 +58,7 @@ extension Heads {
         var controls: [(ControlField, ByteBuffer)] = []
         controls.reserveCapacity(6)
         if !isSet || isRestore { controls.append((.lifetime, dates.encoded)) }
-        if kind == nil || isEnd, self.followsCollection || metadata.control(.seen) != nil && isEnd || kind != nil {
+        if kind == nil || isEnd, self.followsCollection || metadata.has(.seen) && isEnd || kind != nil {
             var writer = ByteWriter()
             context.encode(into: &writer)
             controls.append((.seen, writer.finish()))
@@ -77,7 +77,7 @@ extension Heads {
     }
 
     private var followsCollection: Bool {
-        self.all.contains { $0.kind != nil || $0.version.metadata.control(.seen) != nil }
+        self.all.contains { $0.kind != nil || $0.version.metadata.has(.seen) }
     }
 
     /// For a put of a whole collection or a delete marker, adds the counters of the members that it removes to `value`

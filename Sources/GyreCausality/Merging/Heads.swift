@@ -23,7 +23,7 @@ package struct Heads {
             // Before format 11, a deleted collection was recognizable only by its expiry.
             let isOldEnd =
                 self.kind != nil && self.end == Counter.endDate(version.time).milliseconds
-                && version.metadata.control(.lifetime) == nil
+                && !version.metadata.has(.lifetime)
             self.isLive = !version.metadata.isEnding && !isOldEnd
         }
 

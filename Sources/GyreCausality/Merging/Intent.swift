@@ -69,7 +69,7 @@ extension VersionMetadata {
 
     /// Whether the put carries the `Counter` that its writer read, which means that the reading node did not use the
     /// `lww` merge rules.
-    package var carriesRead: Bool { self.control(.read) != nil }
+    package var carriesRead: Bool { self.has(.read) }
 
     /// A copy with `intent` added.
     package func intending(_ intent: Intent) -> VersionMetadata { self.replacing([], by: [(.intent, intent.encoded)]) }

@@ -112,9 +112,10 @@ extension Siblings {
 
     /// Whether an encoded record is a tombstone, or has only delete markers and retired versions.
     package static func isEnded(_ record: ByteBuffer) -> Bool {
-        guard let count = self.versionCount(of: record) else { return false }
+        guard let summary = try? self.peek(record) else { return false }
+        let count = summary.versionCount
         return count == 0
-            || self.earliestExpiry(of: record) == .ended
+            || summary.hasExpiry && self.earliestExpiry(of: record) == .ended
                 && (count == 1 || (try? Siblings(encoded: record))?.versions.allSatisfy(\.isEnded) ?? false)
     }
 
@@ -122,7 +123,7 @@ extension Siblings {
     /// whether any member remains.
     package static func awaitJoin(_ record: ByteBuffer) -> Bool {
         guard let versions = try? Siblings(encoded: record).versions, versions.count > 1 else { return false }
-        return versions.contains { $0.collectionKind != nil && $0.metadata.control(.lifetime) != nil }
+        return versions.contains { $0.collectionKind != nil && $0.metadata.has(.lifetime) }
     }
 
     /// Whether the only version of an encoded record is a collection that has `HiddenNumbers`.

@@ -37,7 +37,7 @@ package struct CommitWriter: ~Copyable {
     var recount: Recount?
     var treeLog: TreeLog?
     /// The keys of the stored transaction records.
-    var transactionKeys: Set<ByteBuffer>
+    var transactionKeys: Set<TransactionKey>
     private var ceiling: UInt64
     var keyScratch = ByteBuffer()
     var entryScratch = ByteBuffer()
@@ -85,7 +85,7 @@ package struct CommitWriter: ~Copyable {
         self.changes = ChangeLog(engine.recovered.changes)
         self.treeLog = engine.treeLog
         self.recount = engine.recovered.hasEndings ? nil : Recount()
-        self.transactionKeys = Set(engine.recovered.transactions.map(\.key))
+        self.transactionKeys = Set(engine.recovered.transactions.map { TransactionKey($0.key) })
     }
 
     /// True when something was written and not yet synced.
@@ -102,6 +102,7 @@ package struct CommitWriter: ~Copyable {
     ) throws(StorageFailure) -> Int {
         let (countsBefore, ceilingBefore) = (self.counts, self.ceiling)
         let (hintsBefore, logBefore) = (self.hints, self.changes.extent)
+        let transactionsBefore = self.transactionKeys.count
         let end = min(start + self.engine.options.commitMax, requests.count)
         var index = start
         self.batchBytes = 0
@@ -140,6 +141,9 @@ package struct CommitWriter: ~Copyable {
         if self.counts != countsBefore { self.put(.counts, self.counts.body) }
         if self.ceiling != ceilingBefore { self.put(.lease, ByteBuffer(integer: self.ceiling)) }
         if self.hints != hintsBefore { self.put(.hintTotals, self.hints.body) }
+        if self.transactionKeys.count != transactionsBefore {
+            self.put(.transactionCount, ByteBuffer(integer: UInt64(self.transactionKeys.count)))
+        }
         let awaitsSync = self.awaitsSync(requests, in: start..<index)
         guard self.batch.count > 0 else {
             self.values.end()

@@ -203,7 +203,7 @@ extension TransactionRecord {
     /// Encodes the version, the fields in declaration order, and a hash of those bytes seeded with the transaction's
     /// number.
     package func value(of id: TransactionID) -> ByteBuffer {
-        var writer = ByteWriter(capacity: 256)
+        var writer = ByteWriter(capacity: self.kind == .entry ? 1_024 : 128)
         writer.writeInteger(Self.version)
         switch self {
         case .entry(let parties, let names, let records):
@@ -216,9 +216,9 @@ extension TransactionRecord {
             writer.put(accepted)
             writer.writeInteger(outcome?.rawValue ?? 0)
         }
-        var value = writer.finish()
-        value.writeInteger(StableHash.xxh3(value, seed: id.number))
-        return value
+        let checksum = writer.xxh3(from: 0, seed: id.number)
+        writer.writeInteger(checksum)
+        return writer.finish()
     }
 
     /// Reads what `Kind.key` and `value` wrote.
@@ -299,6 +299,7 @@ extension ByteReader {
         let (count, most) = (try self.readVarint(), UInt64(TransactionLimits.keysMax))
         guard count <= most else { throw .tooMany(count: count, countMax: most) }
         var items: [Item] = []
+        items.reserveCapacity(min(Int(count), self.readableBytes))
         for _ in 0..<count { items.append(try read(&self)) }
         return items
     }

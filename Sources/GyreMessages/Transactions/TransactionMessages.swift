@@ -10,6 +10,12 @@ package struct TransactionID: Hashable, Comparable, Sendable {
 
     package init(coordinator: NodeID, number: UInt64) { (self.coordinator, self.number) = (coordinator, number) }
 
+    // swift-format-ignore: NoLeadingUnderscores
+    /// The hash function that `Dictionary` and `Set` call.
+    package func _rawHashValue(seed: Int) -> Int {
+        tableHash(self.number, seed: tableHash(self.coordinator.rawValue, seed: seed))
+    }
+
     package static func < (a: Self, b: Self) -> Bool { (a.coordinator, a.number) < (b.coordinator, b.number) }
 }
 
@@ -56,7 +62,11 @@ package struct Parties: Hashable, Sendable {
     package init(holders: [NodeID], deciders: [NodeID]) { (self.holders, self.deciders) = (holders, deciders) }
 
     /// Holders and deciders, each once.
-    package var all: [NodeID] { self.holders + self.deciders.filter { !self.holders.contains($0) } }
+    package var all: [NodeID] {
+        var all = self.holders
+        for node in self.deciders where !self.holders.contains(node) { all.append(node) }
+        return all
+    }
 }
 
 /// What nodes say to each other about a transaction (docs/internals/transactions.md).

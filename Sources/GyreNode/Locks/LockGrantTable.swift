@@ -23,7 +23,7 @@ struct LockGrantTable {
     static let lineMax = 4_096
 
     /// The queue of each locked object. Its first entry holds the lock.
-    private var lines: [ObjectName: [LockGrant]] = [:]
+    private var lines: [ObjectName: SmallArray<LockGrant>] = [:]
 
     /// Whether no object is locked.
     var isEmpty: Bool { self.lines.isEmpty }
@@ -63,18 +63,20 @@ struct LockGrantTable {
     /// Grants or queues a request. A repeated request is not queued again. If it is still waiting, `stillBehind` is the
     /// current holder.
     mutating func ask(_ grant: LockGrant, for name: ObjectName) -> (Answer, stillBehind: NodeID?) {
-        Self.enter(grant, in: &self.lines[name, default: []])
+        Self.enter(grant, in: &self.lines[name, default: SmallArray()])
     }
 
     /// Locks an object without queuing. Returns false if another grant holds the lock.
     mutating func take(_ grant: LockGrant, for name: ObjectName) -> Bool {
-        { (line: inout [LockGrant]) in
+        { (line: inout SmallArray<LockGrant>) in
             if line.isEmpty { line.append(grant) }
             return line[0].tag == grant.tag && line[0].holder == grant.holder
-        }(&self.lines[name, default: []])
+        }(&self.lines[name, default: SmallArray()])
     }
 
-    private static func enter(_ grant: LockGrant, in line: inout [LockGrant]) -> (Answer, stillBehind: NodeID?) {
+    private static func enter(_ grant: LockGrant, in line: inout SmallArray<LockGrant>) -> (
+        Answer, stillBehind: NodeID?
+    ) {
         if let place = line.firstIndex(where: { $0.tag == grant.tag && $0.holder == grant.holder }) {
             return place == 0 ? (.granted, nil) : (.waits, line[0].holder)
         }
@@ -122,11 +124,12 @@ struct LockGrantTable {
     /// Makes the non-transactional grants of `holder` expire by `moment`, because its connection was lost.
     mutating func shorten(_ holder: NodeID, to moment: Instant) {
         for name in self.lines.filter({ $0.value.contains { $0.holder == holder } }).keys {
-            self.lines[name] = self.lines[name]?.map { grant in
+            let line = self.lines[name]?.map { grant in
                 var grant = grant
                 if grant.holder == holder, grant.part == nil { grant.until = min(grant.until, moment) }
                 return grant
             }
+            self.lines[name] = line.map { SmallArray($0) }
         }
     }
 

@@ -49,8 +49,8 @@ struct LockTable: ~Copyable {
     func contains(where matches: (inout LockOperation) -> Bool) -> Bool { self.operations.contains(where: matches) }
 
     subscript(_ index: Int) -> LockOperation {
-        _read { yield self.operations[index] }
-        _modify { yield &self.operations[index] }
+        unsafeAddress { UnsafePointer(self.operations.address(of: index)) }
+        unsafeMutableAddress { self.operations.address(of: index) }
     }
 }
 

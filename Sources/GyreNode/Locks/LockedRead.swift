@@ -57,7 +57,7 @@ struct LockedRead {
     // MARK: - Answers
 
     /// Awaits an answer from every reader.
-    mutating func begin() { self.answers = Array(repeating: nil, count: self.readers.count) }
+    mutating func begin() { self.answers = self.readers.map { _ in nil } }
 
     /// Frees the records, once the result has been taken.
     mutating func discardAnswers() { self.answers = [] }

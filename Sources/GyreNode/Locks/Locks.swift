@@ -94,8 +94,8 @@ extension Node {
         }
         if readers.count > 1 { readers.sort { (Self.rank($0, token), $0) < (Self.rank($1, token), $1) } }
         var owners = readers
-        if let localIndex = readers.firstIndex(of: self.me), localIndex > 0 {
-            readers.insert(readers.remove(at: localIndex), at: 0)
+        if let localIndex = readers.firstIndex(of: self.me) {
+            for place in (0..<localIndex).reversed() { readers.swapAt(place, place + 1) }
         }
         let isStrict = self.locks[index].strict != nil
         readers = self.slowestLast(readers)
@@ -275,7 +275,8 @@ extension Node {
     /// Processes the responses to locked writes, and ends their locks.
     mutating func endLockedWrites() {
         while !self.locks.writes.isEmpty {
-            let (tag, answer) = self.locks.writes.removeFirst()
+            let (tag, answer) =
+                self.locks.writes.removeFirst()
             guard let index = self.locks.index(of: tag) else { continue }
             if self.locks[index].isAppending, !self.locks[index].purpose.isWrite, answer.refusesAppending {
                 self.locks[index].phase = .locked

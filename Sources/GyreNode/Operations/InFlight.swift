@@ -95,9 +95,13 @@ extension Node {
 
     /// The operations that count toward `NodeOptions.inFlightMax`.
     package var inFlight: Int {
-        var total = self.early.count + self.startup.count
-        for kind in OperationKind.allCases { total += self.load(of: kind) }
-        return total
+        // A loop over all kinds would cost every request several hundred instructions.
+        var total = self.load(of: .put) + self.load(of: .get) + self.load(of: .forward)
+        total += self.load(of: .diskWork) + self.load(of: .heal) + self.load(of: .list)
+        total += self.load(of: .lock) + self.load(of: .transaction)
+        invariant(
+            total == OperationKind.allCases.reduce(0) { $0 + self.load(of: $1) }, "a kind of operation is not counted")
+        return total + self.early.count + self.startup.count
     }
 
     @inline(__always)

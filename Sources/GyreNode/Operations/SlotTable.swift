@@ -80,23 +80,35 @@ struct SlotTable<Operation>: ~Copyable {
     }
 
     /// Accesses the operation at `index` in place. The slot must be in use.
+    ///
+    /// With `_read` or `get` instead of an addressor, reading one property could copy the whole operation.
     subscript(_ index: Int) -> Operation {
-        _read {
-            precondition(self.isInUse(index), "slot \(index) is free")
-            yield self.operations[index]
-        }
-        _modify {
-            precondition(self.isInUse(index), "slot \(index) is free")
-            yield &self.operations[index]
-        }
+        unsafeAddress { UnsafePointer(self.address(of: index)) }
+        unsafeMutableAddress { self.address(of: index) }
+    }
+
+    /// The address of the operation at `index`, for use in a subscript. It is valid until the table changes.
+    func address(of index: Int) -> UnsafeMutablePointer<Operation> {
+        precondition(self.isInUse(index), "a slot that is accessed is free")
+        return self.operations + index
     }
 
     /// Ends the operation at `index` and returns it.
     mutating func remove(_ index: Int) -> Operation {
+        self.release(index)
+        return (self.operations + index).move()
+    }
+
+    /// Ends the operation at `index`, without the copy that `remove` makes.
+    mutating func discard(_ index: Int) {
+        self.release(index)
+        (self.operations + index).deinitialize(count: 1)
+    }
+
+    private mutating func release(_ index: Int) {
         precondition(self.isInUse(index), "slot \(index) is free")
         self.states[index] = (self.states[index] & 0xFFF_FFFF) % 0xFFF_FFFF + 1
         self.free.append(index)
-        return (self.operations + index).move()
     }
 
     /// Appends the indices of the matching operations to `found`, in ascending order. The cost is proportional to the

@@ -180,36 +180,35 @@ extension Node {
 
     /// Returns the reason to refuse `write`, or nil if it is acceptable.
     mutating func refusal(of write: WriteRequest) -> Failure? {
-        let request = ClientRequest.write(write)
         // A blind delete passes this check. It supersedes no value, and only brings the owners up to date.
         if let failure = self.refusal(ofWritesTo: write.name.bucket) {
             guard case .delete = write, write.seen == .blind else { return failure }
         }
         if self.isTimeDisputed, self.setsExpiry(write) { return .clocksDisagree }
-        if case .put = write {
-            if request.valueBytes > self.valueBytesMax, case .put(let put) = write {
-                guard Collection.Kind(put.metadata) != nil, self.tryToAdopt(.journals) else {
-                    return .tooLarge(limit: UInt64(self.valueBytesMax))
-                }
-                // A merge can grow a collection past the limit. Writing it back after a read must be allowed, or it
-                // could never shrink.
-                if put.time == nil, !put.skipsClientLimits, put.metadata.trim == nil,
-                    put.value.readableBytes > Collection.bytesMax
-                {
-                    return .tooLarge(limit: UInt64(Collection.bytesMax))
-                }
-                if put.skipsClientLimits || put.metadata.trim != nil,
-                    put.value.readableBytes > Siblings.restoredBytesMax
-                {
-                    return .tooLarge(limit: UInt64(Siblings.restoredBytesMax))
-                }
-            }
-            if case .put(let put) = write, let failure = self.refusal(ofLarge: put) { return failure }
-            if request.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
-            if case .put(let put) = write, let failure = Self.refusal(ofJournalEntry: put) { return failure }
-            if self.writes.silentBytes >= self.options.recordBytesMax { return .overloaded }
-        }
+        if case .put(let put) = write, let failure = self.refusal(ofContents: put) { return failure }
         return self.refusal(of: write.seen)
+    }
+
+    private mutating func refusal(ofContents put: PutRequest) -> Failure? {
+        let valueBytes = put.value.readableBytes
+        if valueBytes > self.valueBytesMax {
+            guard Collection.Kind(put.metadata) != nil, self.tryToAdopt(.journals) else {
+                return .tooLarge(limit: UInt64(self.valueBytesMax))
+            }
+            // A merge can grow a collection past the limit. Writing it back after a read must be allowed, or it could
+            // never shrink.
+            let mayBeLarger = put.skipsClientLimits || put.metadata.trim != nil
+            if put.time == nil, !mayBeLarger, valueBytes > Collection.bytesMax {
+                return .tooLarge(limit: UInt64(Collection.bytesMax))
+            }
+            if mayBeLarger, valueBytes > Siblings.restoredBytesMax {
+                return .tooLarge(limit: UInt64(Siblings.restoredBytesMax))
+            }
+        }
+        if let failure = self.refusal(ofLarge: put) { return failure }
+        if put.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
+        if let failure = Self.refusal(ofJournalEntry: put) { return failure }
+        return self.writes.silentBytes >= self.options.recordBytesMax ? .overloaded : nil
     }
 
     /// The longest value that every node accepts.

@@ -1,4 +1,4 @@
-import GyreBase
+package import GyreBase
 package import NIOCore
 
 /// Decides which replicas a get reads, what it asks of each, and when it is complete (Dynamo §4.5 and §5, read repair).
@@ -43,7 +43,7 @@ package struct GetMachine: Sendable {
     /// Replicas whose digest is known.
     package private(set) var answered = SlotSet()
     /// The full records received, at most one per replica.
-    package private(set) var records: [(slot: Int, record: ByteBuffer)] = []
+    package private(set) var records = SmallArray<(slot: Int, record: ByteBuffer)>()
     private var digests: InlineArray<7, UInt64> = InlineArray(repeating: 0)
 
     /// Creates a read that needs answers from `needed` of the `reachable` replicas, including `primariesNeeded` of the

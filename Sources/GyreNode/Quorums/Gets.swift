@@ -200,7 +200,7 @@ extension Node {
         }
     }
 
-    private func merged(_ records: [(slot: Int, record: ByteBuffer)]) -> Siblings {
+    private func merged(_ records: SmallArray<(slot: Int, record: ByteBuffer)>) -> Siblings {
         var merged = Siblings()
         for (_, record) in records where record.readableBytes > 0 {
             // The records were validated when they arrived from the disk or a peer.

@@ -400,7 +400,7 @@ extension Node {
         self.copyToSuperseded(index)
         self.writes.answered -= 1
         self.writes.answeredBytes -= self.puts[index].stored?.record.readableBytes ?? 0
-        _ = self.puts.remove(index)
+        self.puts.discard(index)
     }
 
     /// Ends puts that are past their deadline, resends unacknowledged records once, and bypasses silent replicas.

@@ -95,7 +95,7 @@ package struct ClusterClock: Sendable {
         self.dating = origin
     }
 
-    private static func uptime(at now: Now) -> Int64 { now.instant.since(.start).wholeMilliseconds }
+    private static func uptime(at now: Now) -> Int64 { now.instant.nanoseconds / 1_000_000 }
 
     /// The origin of a clock that now shows `wall`: its value at the zero point of this node's monotonic clock.
     static func origin(of wall: WallTime, at now: Now) -> Int64 {

@@ -86,9 +86,12 @@ extension Node {
         if case .put(let put) = self.prepared(limited, after: read.record, at: read.at, latest: read.latest) {
             let isEnding = put.metadata.isEnding
             if !isEnding { coordination.diskNeed = min(coordination.diskNeed, put.diskNeed) }
-            var holders = replicas.readPlaces.compactMap { coordination.holder(replicas.node(at: $0)) }.filter {
-                let hasRoom = $0.fullDisk?.coordinates(put.diskNeed, bytes: put.value.readableBytes) ?? true
-                return $0.dot != nil && (hasRoom || isEnding)
+            var holders: [Coordination.Holder] = []
+            holders.reserveCapacity(replicas.owners.count)
+            for place in replicas.readPlaces {
+                guard let holder = coordination.holder(replicas.node(at: place)), holder.dot != nil else { continue }
+                let hasRoom = holder.fullDisk?.coordinates(put.diskNeed, bytes: put.value.readableBytes) ?? true
+                if hasRoom || isEnding { holders.append(holder) }
             }
             if let context = RecordRules.longContext(of: read.record) {
                 self.noteLength(of: context, token: put.name.token)
@@ -210,8 +213,13 @@ extension Node {
 extension Coordination {
     /// The records that the transaction writes to a holder's keys.
     fileprivate func records(of holder: Holder) -> [NamedRecord] {
-        holder.places.compactMap { place in
-            self.keys[place].record.map { NamedRecord(name: self.keys[place].name, record: $0) }
+        var records: [NamedRecord] = []
+        records.reserveCapacity(holder.places.count)
+        for place in holder.places {
+            if let record = self.keys[place].record {
+                records.append(NamedRecord(name: self.keys[place].name, record: record))
+            }
         }
+        return records
     }
 }

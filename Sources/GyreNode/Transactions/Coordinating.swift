@@ -21,6 +21,11 @@ extension Node {
     mutating func lock(_ names: [ObjectName], for coordination: Coordination, waits: Bool) {
         let first = coordination.keys.count
         (coordination.phase, coordination.waits) = (.locking, waits)
+        if first == 0 {
+            coordination.keys.reserveCapacity(names.count)
+            coordination.places.reserveCapacity(names.count)
+            coordination.holders.reserveCapacity(self.quorum.replicas)
+        }
         for name in names {
             let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
             for node in replicas.owners where !coordination.passed.contains(node) {

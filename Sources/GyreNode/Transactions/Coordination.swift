@@ -110,7 +110,13 @@ final class Coordination {
 
     /// The first key, from index `place` on, whose owners that satisfy the predicate `counts` are not a quorum.
     func lacking(from place: Int = 0, _ counts: (NodeID) -> Bool) -> Key? {
-        self.keys[place...].first { !$0.replicas.suffices($0.replicas.reachablePlaces(counts), overlap: $0.least) }
+        for index in place..<self.keys.count {
+            let replicas = self.keys[index].replicas
+            if !replicas.suffices(replicas.reachablePlaces(counts), overlap: self.keys[index].least) {
+                return self.keys[index]
+            }
+        }
+        return nil
     }
 
     /// Whether the owners that satisfy `counts` form a quorum for every key and include all authors.

@@ -47,6 +47,7 @@ extension Node {
         self.releaseLocks(of: part, from: keep)
         part.round = round
         part.answer = nil
+        if keep == 0 { part.names.reserveCapacity(names.count) }
         part.wanted = names[...]
         part.mayWait = waits
         self.takeLocks(part)
@@ -97,12 +98,13 @@ extension Node {
     /// Makes a transaction wait for a request to the disk.
     mutating func wait(for tag: UInt64, _ part: Participation) {
         part.pending += 1
-        self.transactions.awaited[tag, default: []].append(part)
+        self.transactions.awaited[tag, default: SmallArray()].append(part)
     }
 
     /// The disk has answered a request, for which transactions may wait.
     mutating func noteStored(_ tag: UInt64) {
-        for part in self.transactions.awaited.removeValue(forKey: tag) ?? [] {
+        guard let parts = self.transactions.awaited.removeValue(forKey: tag) else { return }
+        for part in parts {
             part.pending -= 1
             self.proceed(part)
         }
@@ -272,7 +274,7 @@ extension Node {
     private mutating func releaseLocks(of part: Participation, from place: Int) {
         guard place < part.names.count else { return }
         let names = part.names[place...]
-        part.names.removeSubrange(place...)
+        part.names = Array(part.names[..<place])
         for name in names { self.endGrant(part.id.number, of: part.id.coordinator, for: name) }
         self.resumeWrites(of: part)
     }

@@ -16,7 +16,8 @@ extension Node {
         let id = RequestID(client: coordination.id.number, sequence: self.transactions.nextTag())
         let needs = self.needed(by: get) ?? (self.quorum.reads, 0)
         let strict = self.strictLock(in: get.name.bucket, isFirm: false)
-        var readers: [NodeID] = coordination.keys[place].replicas.owners.filter { coordination.holder($0) != nil }
+        var readers = Array(coordination.keys[place].replicas.owners)
+        readers.removeAll { coordination.holder($0) == nil }
         if readers.count < needs.all, self.includeSlowOwners(after: coordination) {
             self.abort(coordination, .conflict)
             return self.answer(target, .failed(.conflict))

@@ -48,7 +48,7 @@ struct TransactionState {
     var writesWaiting = 0
     var isResuming = false
     /// For the tag of each disk request, the transactions that wait for it.
-    var awaited: [UInt64: [Participation]] = [:]
+    var awaited: [UInt64: SmallArray<Participation>] = [:]
     /// The tags of the transactions that may still store or send a record.
     var underWay: Set<UInt64> = []
 

@@ -180,10 +180,18 @@ extension Node {
     /// Does what was left for the end of the step, so that no handler runs within another.
     mutating func settleTransactions() {
         while self.transactions.hasWork {
-            let (inbox, granted) = (self.transactions.inbox, self.transactions.granted)
-            (self.transactions.inbox, self.transactions.granted, self.transactions.hasWork) = ([], [], false)
+            var inbox: [TransactionState.Letter] = []
+            swap(&inbox, &self.transactions.inbox)
+            let granted = self.transactions.granted
+            self.transactions.granted = []
+            self.transactions.hasWork = false
             for part in granted { self.takeLocks(part) }
             for (_, id, message) in inbox { self.onTransaction(from: self.me, id, message) }
+            if self.transactions.inbox.isEmpty {
+                // Keep the array's memory for the next messages.
+                inbox.removeAll(keepingCapacity: inbox.count <= TransactionState.pieceMax)
+                self.transactions.inbox = inbox
+            }
         }
         self.openGates()
         if self.transactions.log.isUrgent || self.draining { self.writeLog() }

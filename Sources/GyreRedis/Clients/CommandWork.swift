@@ -26,7 +26,7 @@ final class CommandWork: Work {
         _ done: @escaping (Outcome) -> Void
     ) {
         let flags = command.flags(for: arguments)
-        var mode: Executor.Mode = !flags.contains(.write) ? .readOnly : names.isOneKey ? [] : .exclusive
+        var mode: Executor.Mode = !flags.contains(.write) ? .readOnly : names.isOneKey ? .plain : .exclusive
         if flags.contains(.headOnly) { mode.insert(.headOnly) }
         (self.command, self.arguments, self.names, self.mode) = (command, arguments, names, mode)
         (self.watch, self.done) = (watch, done)

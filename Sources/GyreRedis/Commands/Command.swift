@@ -224,12 +224,9 @@ package final class Command: Sendable {
         }
         // Keep a copy for undoing a command that makes the key too large. Only that command then fails, and others that
         // share the write can still remove data.
-        let mayPassLimit =
-            !names.isEmpty && self.flags.contains(transaction.key.kind == .stream ? .write : .denyOOM)
-            && transaction.key.bytes + arguments.keptBytes
-                > (transaction.key.exists ? transaction.key.collectionBytesMax : Collection.bytesMax)
-            && !(transaction.maySeal && transaction.key.kind == .list)
-        let before = mayPassLimit ? transaction : nil
+        let before =
+            !names.isEmpty && self.mayPassLimit(of: transaction.key, arguments, maySeal: transaction.maySeal)
+            ? transaction : nil
         do {
             let reply = try run(arguments, &transaction)
             guard let before, transaction.key.isTooLarge(after: before.key.bytes),
@@ -238,6 +235,15 @@ package final class Command: Sendable {
             defer { transaction = before }
             return transaction.key.kind == .list ? .unsealed : Reply(transaction.key.sizeError)
         } catch { return Reply(thrown: error) }
+    }
+
+    /// Whether the command could make `key` too large.
+    private func mayPassLimit(of key: KeyState, _ arguments: Arguments, maySeal: Bool) -> Bool {
+        let kind = key.kind
+        guard self.flags.contains(kind == .stream ? .write : .denyOOM), !(maySeal && kind == .list) else {
+            return false
+        }
+        return key.bytes + arguments.keptBytes > (key.exists ? key.collectionBytesMax : Collection.bytesMax)
     }
 }
 

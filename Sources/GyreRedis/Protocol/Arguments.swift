@@ -21,6 +21,13 @@ package struct Keyword: Hashable, Sendable, ExpressibleByStringLiteral {
 
     package func hash(into hasher: inout Hasher) { hasher.combine(self.packed) }
 
+    // swift-format-ignore: NoLeadingUnderscores
+    /// The hash function that `Dictionary` and `Set` call.
+    package func _rawHashValue(seed: Int) -> Int {
+        let low = tableHash(UInt64(truncatingIfNeeded: self.packed), seed: seed)
+        return tableHash(UInt64(truncatingIfNeeded: self.packed >> 64), seed: low)
+    }
+
     package init(_ bytes: ByteBuffer) { self = bytes.withUnsafeReadableBytes { Keyword($0) } }
     package init(stringLiteral text: StaticString) {
         self = text.withUTF8Buffer { Keyword(UnsafeRawBufferPointer($0)) }
@@ -46,7 +53,9 @@ package struct Arguments: Sendable {
     package func from(_ index: Int) -> [ByteBuffer] { Array(self.all.dropFirst(index)) }
 
     /// A copy with its own storage. A slice would keep its whole receive buffer alive.
-    var copied: Arguments { Arguments(self.all.map { ByteBuffer(bytes: $0.readableBytesView) }, bytes: self.bytes) }
+    var copied: Arguments {
+        Arguments(self.all.map { $0.withUnsafeReadableBytes { ByteBuffer(bytes: $0) } }, bytes: self.bytes)
+    }
     /// The approximate memory that the command uses while it waits or runs.
     package var keptBytes: Int { self.bytes + (self.count + 1) * Reservation.itemBytes }
     /// The name in lower case, for error messages.

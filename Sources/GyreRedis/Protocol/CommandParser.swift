@@ -128,18 +128,28 @@ package struct CommandParser {
     }
 
     /// The number of arguments of the current command, including its name.
-    package var count: Int { self.inline.isEmpty ? self.places.count : self.inline.count }
+    package var count: Int {
+        mutating get { self.inline.isEmpty ? self.places.count : self.inline.count }
+    }
 
     /// The size of the current command in bytes.
     package var commandBytes: Int {
-        self.position > 0 ? self.position : self.inline.reduce(0) { $0 + $1.readableBytes + 6 }
+        mutating get { self.position > 0 ? self.position : self.inline.reduce(0) { $0 + $1.readableBytes + 6 } }
     }
 
     /// The current command, as slices of the received bytes.
-    package var arguments: Arguments { Arguments((0..<self.count).map(self.argument), bytes: self.commandBytes) }
+    package var arguments: Arguments {
+        mutating get {
+            let count = self.count
+            var all: [ByteBuffer] = []
+            all.reserveCapacity(count)
+            for index in 0..<count { all.append(self.argument(index)) }
+            return Arguments(all, bytes: self.commandBytes)
+        }
+    }
 
     /// Returns an argument of the current command as a slice. Index 0 is the name.
-    package func argument(_ index: Int) -> ByteBuffer {
+    package mutating func argument(_ index: Int) -> ByteBuffer {
         if !self.inline.isEmpty { return self.inline[index] }
         let place = self.places[index]
         guard let slice = self.buffer.getSlice(at: self.buffer.readerIndex + place.start, length: place.count) else {
@@ -150,10 +160,12 @@ package struct CommandParser {
 
     /// The name of the current command.
     package var name: Keyword {
-        if !self.inline.isEmpty { return Keyword(self.inline[0]) }
-        let place = self.places[0]
-        return self.buffer.withUnsafeReadableBytes {
-            Keyword(UnsafeRawBufferPointer(rebasing: $0[place.start..<place.start + place.count]))
+        mutating get {
+            if !self.inline.isEmpty { return Keyword(self.inline[0]) }
+            let place = self.places[0]
+            return self.buffer.withUnsafeReadableBytes {
+                Keyword(UnsafeRawBufferPointer(rebasing: $0[place.start..<place.start + place.count]))
+            }
         }
     }
 

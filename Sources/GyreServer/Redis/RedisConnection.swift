@@ -252,7 +252,7 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
             self.parser.consume()
             return client.refuse(refusal)
         }
-        if let command, command === Self.get, self.readAlone(command) { return }
+        if let command, command === Self.get, self.readAlone(command, for: client) { return }
         if client.lacksRoom(for: command, count: self.parser.count, bytes: self.parser.commandBytes) {
             return self.shed(command)
         }
@@ -269,9 +269,9 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     }
 
     /// Replies at once to a `GET` that needs neither the disk nor another node. Returns false otherwise.
-    private func readAlone(_ command: Command) -> Bool {
-        let (client, bucket) = (self.client, self.client.state.bucket)
-        guard self.parser.count == 2, client.isIdle, self.shell.readsOne(in: bucket),
+    private func readAlone(_ command: Command, for client: Client) -> Bool {
+        let bucket = client.state.bucket
+        guard self.shell.readsOne(in: bucket), self.parser.count == 2, client.isIdle,
             let name = try? ObjectName(bucket: bucket, key: self.parser.argument(1)),
             let response = self.shell.readAlone(name),
             let reply = Reply(plain: response)

@@ -86,6 +86,7 @@ package enum FrameEncoder {
     }
 
     /// Leaves room for the header, lets `body` write the payload, then fills the header in.
+    @inline(__always)
     private static func append(
         _ kind: FrameKind, to buffer: inout ByteBuffer, body: (inout ByteWriter) throws(DecodeError) -> Void
     ) throws(WireError) {
@@ -101,6 +102,7 @@ package enum FrameEncoder {
         buffer = out.finish()
     }
 
+    @inline(__always)
     private static func append(
         _ kind: FrameKind, to out: inout ByteWriter, at start: Int,
         body: (inout ByteWriter) throws(DecodeError) -> Void
