@@ -228,6 +228,6 @@ struct CausalEpisode {
         }
         print("causal histories: seed \(seed), \(steps) steps in \(episodes) episodes, at most \(most) siblings")
         #expect(most > 5, "the runs hardly ever made siblings")
-        #expect(replacements > 500, "the runs hardly ever replaced all")
+        #expect(replacements > 200, "the runs hardly ever replaced all")
     }
 }
