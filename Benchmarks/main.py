@@ -11,10 +11,10 @@ from support import pages
 from support.peers import PROGRAMS
 from support.rig import ROOT
 from support.workload import Setup, Workload
-from workloads import WORKLOADS, admission, tail_latency
+from workloads import WORKLOADS, admission, instructions, tail_latency
 
 # These options do not change what is measured, so the command below a table omits them.
-UNREPORTED_OPTIONS = {"workloads", "gyre", "peers", "baseline", "update", "slowest"}
+UNREPORTED_OPTIONS = {"workloads", "gyre", "peers", "baseline", "update", "slowest", "profiles"}
 
 
 def make_parser() -> argparse.ArgumentParser:
@@ -37,6 +37,7 @@ def make_parser() -> argparse.ArgumentParser:
     size.add_argument("--seconds", type=float, help="the duration of a round")
     size.add_argument("--keys", type=int, help="the number of keys, or of members in the largest collection")
     admission.add_options(parser)
+    instructions.add_options(parser)
     tail_latency.add_options(parser)
     return parser
 

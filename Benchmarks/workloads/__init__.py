@@ -2,7 +2,7 @@
 
 from support.workload import Workload
 
-from . import admission, applications, backups, growth, maintenance, peers, regions, shared_set, tail_latency, throughput
+from . import admission, applications, backups, growth, instructions, maintenance, peers, regions, shared_set, tail_latency, throughput
 
 VALKEY = ("Valkey",)
 
@@ -12,6 +12,7 @@ WORKLOADS = {
     "peers": Workload("writes and reads, compared with etcd, Kvrocks and Valkey", peers.compare, ("etcd", "Kvrocks", "Valkey")),
     "three-nodes": Workload("Redis commands, compared with three Valkey servers", throughput.three_nodes, VALKEY),
     "one-node": Workload("one node, compared with one Valkey server", throughput.one_node, VALKEY),
+    "instructions": Workload("instructions per command, counted with callgrind", instructions.measure),
     "six-nodes": Workload("six nodes, compared with three", throughput.six_nodes),
     # Twelve nodes on one machine are slow, so this workload is smaller than the others.
     "cluster-size": Workload("CPU time on 3, 6 and 12 nodes", throughput.cluster_size, rounds=3, seconds=1, keys=10_000),

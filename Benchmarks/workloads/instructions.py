@@ -1,0 +1,130 @@
+"""The instructions and allocations per command. They repeat within a few percent, even on a busy machine."""
+
+import argparse
+import itertools
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from support.callgrind import CountedCluster
+from support.rig import Client, Command, Rig, is_error
+from support.workload import Report, Setup, rounded
+
+CLIENT_COUNT = 63
+# A prime number, so that each key is written through every node.
+KEY_COUNT = 1009
+COUNTED_COMMANDS = 1008
+VALUE = "x" * 100
+
+
+@dataclass(frozen=True)
+class Case:
+    name: str
+    title: str
+    # Returns the commands of one operation. Each number from the iterator gives a key or a value that differs from the last.
+    commands: Callable[[Iterator[int]], list[Command]]
+    # The case fails above this number of instructions, which is about 5% more than was last measured.
+    budget: int
+    pipeline: int = 1
+    nodes: int = 3
+
+
+def key(prefix: str, numbers: Iterator[int]) -> str:
+    return f"{prefix}:{next(numbers) % KEY_COUNT:012}"
+
+
+def set_string(numbers: Iterator[int]) -> list[Command]:
+    return [["SET", key("s", numbers), VALUE]]
+
+
+def get_string(numbers: Iterator[int]) -> list[Command]:
+    return [["GET", key("s", numbers)]]
+
+
+def increment(numbers: Iterator[int]) -> list[Command]:
+    return [["INCR", key("n", numbers)]]
+
+
+def set_field(numbers: Iterator[int]) -> list[Command]:
+    number = next(numbers)
+    return [["HSET", key("h", iter([number])), "field", f"{number:0100}"]]
+
+
+def transaction(numbers: Iterator[int]) -> list[Command]:
+    return [["MULTI"], *increment(numbers), *increment(numbers), ["EXEC"]]
+
+
+CASES = [
+    Case("SET", "`SET`", set_string, 111_000),
+    Case("GET", "`GET`", get_string, 43_000),
+    Case("INCR", "`INCR`", increment, 236_000),
+    Case("HSET", "`HSET`", set_field, 257_000),
+    Case("EXEC", "`MULTI`/`EXEC` with two `INCR`s", transaction, 716_000),
+    Case("GET16", "`GET`, pipelines of 16", get_string, 40_000, pipeline=16),
+    Case("SET16", "`SET`, pipelines of 16", set_string, 109_000, pipeline=16),
+    Case("HSET16", "`HSET`, pipelines of 16", set_field, 290_000, pipeline=16),
+    Case("INCR1", "`INCR` on one node", increment, 143_000, nodes=1),
+]
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("instructions")
+    names = [case.name for case in CASES]
+    group.add_argument("--cases", nargs="+", choices=names, default=names, metavar="CASE", help=f"any of {', '.join(names)}")
+    group.add_argument("--profiles", type=Path, metavar="DIR", help="save the call graphs there, for callgrind_annotate")
+
+
+class Lockstep:
+    """Clients that each send one request, and then all wait for their replies."""
+
+    def __init__(self, clients: list[Client]) -> None:
+        self._clients = clients
+        self._numbers = itertools.count()
+
+    def run(self, commands: Callable[[Iterator[int]], list[Command]], count: int, pipeline: int = 1) -> None:
+        for _ in range(count // (pipeline * len(self._clients))):
+            requests = [[command for _ in range(pipeline) for command in commands(self._numbers)] for _ in self._clients]
+            for client, request in zip(self._clients, requests, strict=True):
+                client.send(request)
+            for client, request in zip(self._clients, requests, strict=True):
+                for command in request:
+                    reply = client.reply()
+                    assert reply is not None, f"{command} found no value"
+                    assert not is_error(reply), f"{command}: {reply}"
+
+
+def count_cases(rig: Rig, program: str, cases: list[Case], profiles: Path | None) -> dict[str, tuple[float, float]]:
+    """Returns the instructions and the allocations per operation of cases that have the same number of nodes."""
+    cluster = CountedCluster(rig, program, cases[0].nodes)
+    nodes = cluster.nodes
+    clients = Lockstep([nodes[number % len(nodes)].client(timeout=120) for number in range(CLIENT_COUNT)])
+    for commands in (set_string, increment, set_field):
+        clients.run(commands, 3 * KEY_COUNT + CLIENT_COUNT)
+    cluster.begin_counting()
+    results = {}
+    for case in cases:
+        clients.run(case.commands, 2 * CLIENT_COUNT)
+        counts = cluster.count(
+            lambda case=case: clients.run(case.commands, COUNTED_COMMANDS, case.pipeline),  # type: ignore[misc]
+            keep_as=profiles / case.name if profiles else None,
+        )
+        results[case.name] = (counts.instructions / COUNTED_COMMANDS, counts.allocations / COUNTED_COMMANDS)
+    nodes.kill()
+    return results
+
+
+def measure(setup: Setup) -> Report:
+    cases = [case for case in CASES if case.name in setup.options.cases]
+    profiles: Path | None = setup.options.profiles
+    if profiles:
+        profiles.mkdir(parents=True, exist_ok=True)
+    results: dict[str, tuple[float, float]] = {}
+    with Rig(setup.gyre) as rig:
+        for _, group in itertools.groupby(cases, lambda case: case.nodes):
+            results |= count_cases(rig, setup.gyre, list(group), profiles)
+    table = [["Workload", "Instructions", "Budget", "Allocations"]]
+    for case in cases:
+        instructions, allocations = results[case.name]
+        table.append([case.title, rounded(instructions), rounded(case.budget), f"{allocations:.0f}"])
+    exceeded = [case.name for case in cases if results[case.name][0] > case.budget]
+    return Report(table, failure=f"over budget: {', '.join(exceeded)}" if exceeded else None)
