@@ -73,4 +73,5 @@ class CountedCluster:
 
     def _control(self, *words: str) -> None:
         calls = [subprocess.Popen(["vgdb", f"--pid={node.pid}", *words], stderr=subprocess.DEVNULL) for node in self.nodes]
-        assert not any([call.wait() for call in calls]), f"vgdb {' '.join(words)} failed"
+        codes = [call.wait() for call in calls]
+        assert not any(codes), f"vgdb {' '.join(words)} failed"
