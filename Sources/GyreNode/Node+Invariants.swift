@@ -5,6 +5,7 @@ import NIOCore
 extension Node {
     /// Returns the first violated invariant, or nil. The simulator calls this after each step.
     package mutating func checkInvariants() -> String? {
+        guard self.cachedReplies.isEmpty else { return "a reply from the record cache was not handled" }
         do {
             try self.checkWriteTotals()
             try self.checkIdentityInvariants()

@@ -34,11 +34,15 @@ package struct Node: ~Copyable {
     package internal(set) var diskFormat: FormatVersion
     /// Event counts since startup, for status and metrics.
     package internal(set) var counters = NodeCounters()
+    /// Answers a read from memory as the disk would answer it now, or returns nil. It must not block or call the node.
+    package var readCache: (ObjectName, ReadDepth) -> StorageOutcome? = { _, _ in nil }
 
     /// The time of the current step, on the local monotonic clock and in cluster time.
     var now: Now
     /// The effects of the current step, in order. The shell owns this buffer and lends it to the node for each step.
     var effects: [NodeEffect] = []
+    /// The replies from `readCache` that the current step has yet to handle.
+    var cachedReplies = CircularBuffer<StorageReply>()
     var peers: Peers
     var monitor: HealthMonitor
     var clocks: Clocks
@@ -233,6 +237,7 @@ package struct Node: ~Copyable {
         self.resumeInRing()
         self.confirmAlone()
         self.onMembersChanged()
+        self.handleCachedReplies()
     }
 
     /// Processes one input and appends the resulting effects.
@@ -263,8 +268,7 @@ package struct Node: ~Copyable {
         case .shortfall(.notAtomic): self.counters.transactionsNotAtomic += 1
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
         case .link(let input): self.onLink(input, random: &random)
-        case .storage(let reply):
-            if !self.cuts.deferIfHolding(reply) { self.onStorage(reply) }
+        case .storage(let reply): self.onStorageUnlessHeld(reply)
         case .staged(let reply): self.onStaged(reply)
         case .room(let room):
             self.disk.room = room
@@ -300,6 +304,7 @@ package struct Node: ~Copyable {
         }
         self.finishStep()
         if self.cuts.hasWork { self.finishCutWork() }
+        if !self.cachedReplies.isEmpty { self.handleCachedReplies() }
         if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
     }
 
@@ -321,24 +326,6 @@ package struct Node: ~Copyable {
         guard !self.drained, !self.hasWaitingClients else { return }
         self.drained = true
         self.event(.drained)
-    }
-
-    mutating func onStorage(_ reply: StorageReply) {
-        let tag = reply.tag.rawValue
-        if reply.outcome.hasWritten {
-            self.monitor.diskMovedAt = self.now.instant
-            if tag != self.regions.keeping, tag != self.authors.leases.tag { self.dots.hasWritten = true }
-        }
-        if reply.outcome.hasStoredObject { self.identity.hasStoredObjects = true }
-        if !self.ballots.pendingWrites.isEmpty, let write = self.ballots.pendingWrites.remove(tag) {
-            self.onPendingWrite(write, reply.outcome)
-        }
-        if self.ballots.verifications.doubted.isEmpty {
-            self.dispatchStorageReply(tag, reply.outcome)
-        } else if let outcome = self.outcomeAfterDoubt(tag, reply.outcome) {
-            self.dispatchStorageReply(tag, outcome)
-        }
-        if !self.transactions.awaited.isEmpty { self.noteStored(tag) }
     }
 
     private mutating func onTick(random: inout SeededRandom) {
@@ -389,15 +376,6 @@ package struct Node: ~Copyable {
     /// Sends a message to a peer.
     @inline(__always)
     mutating func send(_ node: NodeID, _ message: PeerMessage) { self.effects.append(.send(node, message)) }
-
-    /// Issues a storage request, or defers it if it must wait for a `SET` or a prepared transaction.
-    @inline(__always)
-    mutating func store(_ request: StorageRequest) {
-        if self.ballots.sets.lockingCount > 0, self.waitsForSet(request) { return }
-        if self.transactions.prepared.isEmpty || !self.waitsForTransaction(request) {
-            self.effects.append(.store(request))
-        }
-    }
 
     /// Reports an event to the shell.
     mutating func event(_ event: NodeEvent) { self.effects.append(.event(event)) }

@@ -36,7 +36,6 @@ final class NodeShell {
     private var inputsDue: [NodeInput] = []
 
     private let submit: ([StorageRequest]) -> Int
-    private let lookUp: (ObjectName, ReadDepth) -> StorageOutcome?
     /// Copies a record from the record cache, and returns false on a miss. `cached` is the reusable buffer.
     var copyCached: (ObjectName, inout ByteBuffer) -> Bool = { _, _ in false }
     private var cached = ByteBuffer()
@@ -163,7 +162,7 @@ final class NodeShell {
         loop: any EventLoop, presence: PresenceState, ended: EventLoopPromise<Void>, log: Logger, tracer: FileTracer?,
         security: ShellSecurity = ShellSecurity(), memory: MemoryBudget? = nil,
         submit: @escaping ([StorageRequest]) -> Int,
-        lookUp: @escaping (ObjectName, ReadDepth) -> StorageOutcome? = { _, _ in nil }
+        lookUp: @escaping (ObjectName, ReadDepth) -> StorageOutcome?
     ) {
         self.node = node
         self.identity = identity
@@ -180,7 +179,6 @@ final class NodeShell {
         self.loop = loop
         self.log = log
         self.submit = submit
-        self.lookUp = lookUp
         self.tracer = tracer
         self.tls = security.tls
         self.audit = security.audit
@@ -193,6 +191,10 @@ final class NodeShell {
         var effects: [NodeEffect] = []
         effects.reserveCapacity(64)
         self.effects = effects
+        self.node.readCache = { [unowned self] name, depth in
+            guard let outcome = lookUp(name, depth), self.admitsCached(outcome) else { return nil }
+            return outcome
+        }
     }
 
     /// The time of the event being handled.
@@ -419,9 +421,8 @@ final class NodeShell {
         }
     }
 
-    /// Adds a request to this turn's storage batch, unless it is a read that the record cache can answer.
+    /// Adds a request to this turn's storage batch.
     func store(_ request: consuming StorageRequest) {
-        if self.answerFromMemory(request) { return }
         // Move the batch out, to avoid an exclusivity check on every access to the property.
         var batch: [StorageRequest] = []
         swap(&batch, &self.storageBatch)
@@ -433,17 +434,13 @@ final class NodeShell {
         self.scheduleFlush()
     }
 
-    private func answerFromMemory(_ request: StorageRequest) -> Bool {
-        guard case .read(let tag, let name, let depth) = request, let outcome = self.lookUp(name, depth) else {
-            return false
-        }
-        if case .record(let record, _) = outcome, record.readableBytes > ObjectRecord.largeBytes {
-            // These records stay in memory until the turn ends, so beyond the limit use the throttled reader thread.
-            guard self.longBytes + record.readableBytes <= self.memory.readAheadBytes else { return false }
-            self.longBytes += record.readableBytes
-            self.scheduleFlush()
-        }
-        self.deliver(.storage(StorageReply(tag: tag, outcome: outcome)))
+    /// Limits the large records that the node takes from the record cache, because they stay in memory until the turn
+    /// ends. If this returns false, the read goes to the throttled reader thread.
+    private func admitsCached(_ outcome: StorageOutcome) -> Bool {
+        guard case .record(let record, _) = outcome, record.readableBytes > ObjectRecord.largeBytes else { return true }
+        guard self.longBytes + record.readableBytes <= self.memory.readAheadBytes else { return false }
+        self.longBytes += record.readableBytes
+        self.scheduleFlush()
         return true
     }
 

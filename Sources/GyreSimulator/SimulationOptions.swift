@@ -210,6 +210,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case corruptFound
     /// A corrupt record was repaired.
     case corruptHealed
+    /// A node read a record from its cache.
+    case cacheHit
     /// A node lost its disk.
     case diskLost
     /// A node finished refilling a lost disk.

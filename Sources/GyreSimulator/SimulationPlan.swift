@@ -74,6 +74,8 @@ struct SimulationPlan: Sendable {
     var races = false
     /// Whether coordinators replicate a write before their local sync has finished.
     var sendsEarly = false
+    /// Whether the record cache answers half of the reads, within the step that issues them.
+    var cachesReads = false
     /// Whether Redis clients use counters, collections and transactions.
     var speaksRedis = false
     /// Whether the nodes are started with `--strict-redis on`.
@@ -352,6 +354,7 @@ struct SimulationPlan: Sendable {
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
             + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " send-early" : "")
+            + (self.cachesReads ? " cached" : "")
             + (self.isStrictRedis ? " strict-redis" : "") + (self.switchesMode ? " switches" : "")
             + (self.strict?.summary ?? "")
             + (self.replicaChoices.isEmpty

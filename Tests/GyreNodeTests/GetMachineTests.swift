@@ -21,6 +21,16 @@ private func slots(_ members: Int...) -> SlotSet {
         #expect(machine.stale(against: 7).isEmpty)
     }
 
+    @Test func thePreferredReplicaIsAskedUnlessItIsSlow() {
+        var prompt = GetMachine(reachable: slots(0, 1, 2), needed: 2)
+        #expect(prompt.start(own: 0, preferred: 2) == .askDigest(slots(2)))
+        #expect(prompt.onFailure(2) == .askDigest(slots(1)))
+        var slow = GetMachine(reachable: slots(0, 1, 2), needed: 2, avoided: slots(2))
+        #expect(slow.start(own: 0, preferred: 2) == .askDigest(slots(1)))
+        var fallback = GetMachine(reachable: slots(0, 1, 2), needed: 2, primaries: slots(0, 1))
+        #expect(fallback.start(own: 0, preferred: 2) == .askDigest(slots(1)))
+    }
+
     @Test func absentEverywhereIsAgreedAsEmpty() {
         var machine = GetMachine(reachable: slots(0, 1, 2), needed: 2)
         _ = machine.start(own: 0)

@@ -70,7 +70,7 @@ extension Node {
         self.ballots.sets.lockingCount -= 1
         if !self.ballots.sets.waitingReads.isEmpty {
             for read in self.ballots.sets.waitingReads.removeValue(forKey: tag) ?? [] {
-                self.effects.append(.store(read))
+                self.issue(read)
             }
         }
         self.endGrant(tag, of: self.me, for: name)

@@ -203,12 +203,9 @@ extension Node {
             case .tail(let mark): .tail(after: mark)
             }
         let promised = max(earlier, self.openFloor(at: request.name.token))
-        if node == self.me { self.notePromise(promised, forRead: request.tag) }
-        let tag =
-            node == self.me
-            ? StorageTag(rawValue: request.tag)
-            : self.diskTag(.fetch(from: node, tag: request.tag, name: request.name, promised: promised))
-        self.store(.read(tag, request.name, depth))
+        guard node == self.me else { return self.read(request.name, depth, for: node, request.tag, promised: promised) }
+        self.notePromise(promised, forRead: request.tag)
+        self.store(.read(StorageTag(rawValue: request.tag), request.name, depth))
     }
 
     private mutating func refuse(_ request: PromiseRequest, of node: NodeID) {

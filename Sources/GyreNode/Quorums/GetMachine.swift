@@ -34,6 +34,8 @@ package struct GetMachine: Sendable {
     package let primaries: SlotSet
     /// Slow owners, which are asked after the other owners.
     package let avoided: SlotSet
+    /// The owner that is asked before the others, if any.
+    private var preferred = SlotSet()
     /// Reachable replicas that have not been asked yet.
     package private(set) var idle: SlotSet
     /// Replicas asked for a digest that have not answered.
@@ -72,8 +74,9 @@ package struct GetMachine: Sendable {
     }
 
     /// Starts the read. The caller reads the full record at `own`, the coordinator's slot, and the returned step
-    /// requests digests from other replicas.
-    package mutating func start(own: Int) -> Step {
+    /// requests digests from other replicas. The replica at `preferred` is asked first, if it is a prompt owner.
+    package mutating func start(own: Int, preferred: Int? = nil) -> Step {
+        if let preferred { self.preferred.insert(preferred) }
         invariant(self.idle.contains(own), "the coordinator's slot \(own) is not reachable")
         self.idle.remove(own)
         self.recordAsked.insert(own)
@@ -165,7 +168,8 @@ package struct GetMachine: Sendable {
     /// Picks an idle replica. Owners are preferred, because fallbacks store only hints.
     private func next(from idle: SlotSet) -> Int? {
         let owners = idle.intersection(self.primaries)
-        return owners.subtracting(self.avoided).first ?? owners.first ?? idle.first
+        let prompt = owners.subtracting(self.avoided)
+        return prompt.intersection(self.preferred).first ?? prompt.first ?? owners.first ?? idle.first
     }
 
     private mutating func conclusion() -> Step {

@@ -18,7 +18,8 @@ extension Node {
         if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)
-        let step = self.gets[index].machine.start(own: operation.localIndex)
+        let preferred = self.readPartner.flatMap { operation.replicas.place(of: $0) }
+        let step = self.gets[index].machine.start(own: operation.localIndex, preferred: preferred)
         self.follow(index, step)
     }
 
@@ -195,6 +196,7 @@ extension Node {
                 self.send(node, .fetchHint(tag: tag, target: target, name: name, whole: whole))
             } else {
                 self.time(.read, tag, of: name, at: node)
+                self.offerReadPartner(node, askedBy: tag)
                 self.send(node, self.gets[index].readOptions.fetch(tag, name, whole: whole))
             }
         }

@@ -38,9 +38,29 @@ extension Node {
             if self.isForeign(name.token) { self.tellRing(to: node, wantsRest: true) }
             return self.send(node, .fetched(tag: tag, .overloaded))
         }
-        let promised = self.promiseToWriters(of: name)
+        self.read(name, depth, for: node, tag, promised: self.promiseToWriters(of: name))
+    }
+
+    /// Reads an object and sends the result to `node`. Only a read that has to wait becomes `DiskWork`.
+    mutating func read(_ name: ObjectName, _ depth: ReadDepth, for node: NodeID, _ tag: UInt64, promised: WriteBallot) {
+        let mayBeDeferred = self.mayDeferReads(of: name)
+        if !mayBeDeferred, let outcome = self.readCache(name, depth) {
+            return self.onReplicaRead(for: node, tag, name, promised: promised, outcome)
+        }
         let work = self.diskTag(.fetch(from: node, tag: tag, name: name, promised: promised))
-        self.store(.read(work, name, depth))
+        if mayBeDeferred {
+            self.store(.read(work, name, depth))
+        } else {
+            self.effects.append(.store(.read(work, name, depth)))
+        }
+    }
+
+    /// Sends the result of a read to the coordinator that asked for it.
+    mutating func onReplicaRead(
+        for node: NodeID, _ tag: UInt64, _ name: ObjectName, promised: WriteBallot, _ outcome: StorageOutcome
+    ) {
+        self.counters.replicaReads += 1
+        self.send(node, .fetched(tag: tag, self.fetchOutcome(outcome, name), promised: promised))
     }
 
     /// Handles the disk's reply to the merge of a coordinator's record.

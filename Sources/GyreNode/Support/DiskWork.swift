@@ -168,8 +168,7 @@ extension Node {
             self.onProposalMerged(from: node, tag, name, bytes: bytes, outcome)
         case .ballotLease(let ceiling): self.onBallotsLeased(ceiling)
         case .fetch(let node, let tag, let name, let promised):
-            self.counters.replicaReads += 1
-            self.send(node, .fetched(tag: tag, self.fetchOutcome(outcome, name), promised: promised))
+            self.onReplicaRead(for: node, tag, name, promised: promised, outcome)
         case .readRepair(let name):
             if case .merged(_, _, let change) = outcome { self.noteChange(change, of: name) }
             if case .refused(.corrupt) = outcome { self.beginHeal(name) }

@@ -139,7 +139,7 @@ extension Node {
                 let tag = self.diskTag(.transaction(.check(part, one)))
                 self.wait(for: tag.rawValue, part)
                 // Bypass `store`, which would delay the request until this same transaction has ended.
-                self.effects.append(.store(.read(tag, one.name, .tail(after: .start))))
+                self.issue(.read(tag, one.name, .tail(after: .start)))
             }
         } else {
             self.mergeRecords(piece, from: .transaction(part))

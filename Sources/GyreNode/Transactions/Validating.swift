@@ -65,7 +65,7 @@ extension Node {
             // If another request was promised a ballot for the key, read the record too. Its stored ballot shows
             // whether that request's write has arrived.
             let depth: ReadDepth = part.earlierPromises[name] == nil ? .digest : .tail(after: .start)
-            self.effects.append(.store(.read(tag, name, depth)))
+            self.issue(.read(tag, name, depth))
         }
         part.uncompared = part.uncompared.dropFirst(TransactionState.pieceMax)
         guard part.pending == 0 else { return }

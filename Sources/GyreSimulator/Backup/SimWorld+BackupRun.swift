@@ -31,6 +31,7 @@ extension SimulationPlan {
         self.deletion.expiryDelay = .seconds(1)
         self.deletion.countMax = 64
         self.sendsEarly = options.seed % 4 == 3
+        self.cachesReads = options.cachesReads
         self.replacesConnections = random.chance(1, in: 4)
         // A backup is guaranteed to be consistent only while few nodes are down, so faults are rarer than in other
         // runs.

@@ -34,6 +34,7 @@ extension SimWorld {
         var raceRandom = root.split("races")
         plan.races =
             raceRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .digestBeforeGrant
+        plan.cachesReads = options.cachesReads
         plan.sendsEarly = options.plantedBug.map { $0 == .sendBeforeOwnDisk } ?? (options.seed % 4 == 3)
         var redisRandom = root.split("redis")
         plan.speaksRedis =

@@ -321,6 +321,7 @@ final class SimWorld {
                 now: machine.clocks(at: self.queue.now))
             machine.incarnation = SimNode.Incarnation(
                 node: node, random: machine.randomRoot.split("life", index: machine.incarnationNumber))
+            if self.plan.cachesReads { self.giveRecordCache(to: machine) }
             if self.plan.speaksRedis { machine.incarnation?.redis = SimRedisHost(self, machine) }
         } catch {
             throw Violation("start", "node \(index) rejected its own settings: \(error)")

@@ -1,0 +1,26 @@
+import GyreBase
+import GyreNode
+import GyreStorage
+
+extension SimulationOptions {
+    /// Whether the nodes of this run have a record cache. Two seeds of three do. Runs with an injected bug never do,
+    /// because several of the bugs change the requests that reach the disk.
+    var cachesReads: Bool { self.plantedBug == nil && self.seed % 3 != 0 }
+}
+
+extension SimWorld {
+    /// Lets the running node of `machine` answer half of its reads from memory. Like the real cache, this one has only
+    /// intact records that the disk would return, and it keeps working while the disk hangs.
+    func giveRecordCache(to machine: SimNode) {
+        var random = machine.randomRoot.split("cache", index: machine.incarnationNumber)
+        machine.incarnation?.node.readCache = { [unowned self, unowned machine] name, depth in
+            guard random.chance(1, in: 2) else { return nil }
+            let request = StorageRequest.read(StorageTag(rawValue: 0), name, depth)
+            let outcome = machine.disk.read(request).outcome
+            if case .refused = outcome { return nil }
+            self.trace?.onDisk(request, outcome, at: machine.index)
+            self.marks[.cacheHit, default: 0] += 1
+            return outcome
+        }
+    }
+}
