@@ -129,6 +129,21 @@ package struct ByteReader {
         self.bytes = UnsafeRawBufferPointer(rebasing: self.bytes[..<(self.offset + count)])
     }
 
+    /// Lets `body` read the next `count` bytes as if the input ended after them. Throws unless it reads them all.
+    @inline(__always)
+    @inlinable
+    package mutating func readPart<Value>(
+        count: Int, _ body: (inout ByteReader) throws(DecodeError) -> Value
+    ) throws(DecodeError) -> Value {
+        guard count >= 0, count <= self.readableBytes else { throw .truncated }
+        let all = self.bytes
+        self.bytes = UnsafeRawBufferPointer(rebasing: all[..<(self.offset + count)])
+        defer { self.bytes = all }
+        let value = try body(&self)
+        try self.requireEnd()
+        return value
+    }
+
     /// The hash of the unread bytes, with `seed`.
     package func xxh3OfRest(seed: UInt64) -> UInt64 {
         StableHash.xxh3(UnsafeRawBufferPointer(rebasing: self.bytes[self.offset...]), seed: seed)

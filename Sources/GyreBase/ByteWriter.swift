@@ -125,6 +125,12 @@ package struct ByteWriter: ~Copyable {
         self.writerIndex &+= 8
     }
 
+    /// Overwrites the four bytes at `index`, which must already be written, with a big-endian value.
+    package mutating func setInteger(_ value: UInt32, at index: Int) {
+        precondition(index >= self.buffer.readerIndex && index + 4 <= self.writerIndex, "over what was appended")
+        self.memory.storeBytes(of: value.bigEndian, toByteOffset: index, as: UInt32.self)
+    }
+
     /// Overwrites the eight bytes at `index`, which must already be written, with a big-endian value.
     package mutating func setInteger(_ value: UInt64, at index: Int) {
         precondition(index >= self.buffer.readerIndex && index + 8 <= self.writerIndex, "over what was appended")
@@ -185,6 +191,11 @@ package struct ByteWriter: ~Copyable {
     package mutating func writeCounted(_ text: String) {
         var text = text
         text.withUTF8 { self.writeCounted(raw: UnsafeRawBufferPointer($0)) }
+    }
+
+    /// Appends everything that was written to `other`.
+    package func copy(to other: inout ByteBuffer) {
+        other.writeBytes(UnsafeRawBufferPointer(rebasing: self.memory[self.buffer.readerIndex..<self.writerIndex]))
     }
 
     /// The hash of what was written from `index` on, under `seed`.

@@ -90,6 +90,8 @@ extension FormatVersion {
     /// Nodes tell each other which parts of a salvaged store are missing, and which lease numbers they have stored. An
     /// older program would take a lost key for an absent one, so it cannot open a store while that has gaps.
     package static let gaps = Self(rawValue: 27)
+    /// The short messages of client requests travel between nodes in batches.
+    package static let batches = Self.gaps
 
     /// The newest format that this program reads. It writes this format once all members can read it.
     package static let newest = Self.gaps

@@ -348,7 +348,7 @@ package final class NodeConnection {
             self.calls[place].completion = nil
             self.freePlaces.append(place)
             completion(.success(response))
-        case .hello, .request, .peer:
+        case .hello, .request, .peer, .batch:
             self.end("\(self.address.place) sent a message that is not valid on a client connection")
         }
     }

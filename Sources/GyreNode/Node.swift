@@ -237,7 +237,7 @@ package struct Node: ~Copyable {
         self.resumeInRing()
         self.confirmAlone()
         self.onMembersChanged()
-        self.handleCachedReplies()
+        if !self.cachedReplies.isEmpty { self.finishInput() }
     }
 
     /// Processes one input and appends the resulting effects.
@@ -267,6 +267,7 @@ package struct Node: ~Copyable {
         case .shortfall(.split): self.counters.transactionsSplit += 1
         case .shortfall(.notAtomic): self.counters.transactionsNotAtomic += 1
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
+        case .batch(let node, let messages): self.onPeer(node, messages, random: &random)
         case .link(let input): self.onLink(input, random: &random)
         case .storage(let reply): self.onStorageUnlessHeld(reply)
         case .staged(let reply): self.onStaged(reply)
@@ -302,10 +303,19 @@ package struct Node: ~Copyable {
             self.continueAuthor()
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
-        self.finishStep()
-        if self.cuts.hasWork { self.finishCutWork() }
-        if !self.cachedReplies.isEmpty { self.handleCachedReplies() }
+        self.finishInput()
         if !self.traces.isEmpty { self.traces.mark(&self.effects, from: first) }
+    }
+
+    /// Does the work that an input has left, and handles each reply from the record cache as an input of its own.
+    mutating func finishInput() {
+        while true {
+            self.finishStep()
+            if self.cuts.hasWork { self.finishCutWork() }
+            guard !self.cachedReplies.isEmpty else { return }
+            self.monitor.countInput()
+            self.onStorageUnlessHeld(self.cachedReplies.removeFirst())
+        }
     }
 
     /// Does the work that handlers have left for the end of the step.

@@ -32,6 +32,8 @@ package enum NodeInput: Sendable {
     case shortfall(TransactionShortfall)
     /// A message from a peer.
     case peer(NodeID, PeerMessage)
+    /// Several messages from a peer. They have the same effects as if each had been an input of its own.
+    case batch(NodeID, [PeerMessage])
     /// The dialed node answered the handshake. `Node.mismatch(with:)` decides whether the connection may be used.
     indirect case welcomed(PeerAddress, Welcome)
     /// The name of a seed resolves to these addresses.

@@ -212,6 +212,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case corruptHealed
     /// A node read a record from its cache.
     case cacheHit
+    /// A node handled a message in the same step as an earlier one.
+    case batched
     /// A node lost its disk.
     case diskLost
     /// A node finished refilling a lost disk.

@@ -76,6 +76,8 @@ struct SimulationPlan: Sendable {
     var sendsEarly = false
     /// Whether the record cache answers half of the reads, within the step that issues them.
     var cachesReads = false
+    /// Whether messages that arrive together are handled in one step.
+    var batchesMessages = false
     /// Whether Redis clients use counters, collections and transactions.
     var speaksRedis = false
     /// Whether the nodes are started with `--strict-redis on`.
@@ -354,7 +356,7 @@ struct SimulationPlan: Sendable {
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
             + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " send-early" : "")
-            + (self.cachesReads ? " cached" : "")
+            + (self.cachesReads ? " cached" : "") + (self.batchesMessages ? " batches" : "")
             + (self.isStrictRedis ? " strict-redis" : "") + (self.switchesMode ? " switches" : "")
             + (self.strict?.summary ?? "")
             + (self.replicaChoices.isEmpty

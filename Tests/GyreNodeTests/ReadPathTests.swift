@@ -48,6 +48,23 @@ struct ReadPathTests {
         #expect(values(key.cluster.latestAnswer(1)) == ["new"])
     }
 
+    @Test func aBatchIsHandledInOrder() throws {
+        let key = try StrictKey()
+        self.cacheEverything(in: key.cluster)
+        let messages: [PeerMessage] = [
+            .lock(.acquire(tag: 1, milliseconds: 1_000, name: key.name)),
+            .lock(.acquire(tag: 2, milliseconds: 1_000, name: key.name)),
+            .fetch(tag: 3, name: key.name, whole: false),
+            .lock(.release(tag: 1, name: key.name)),
+        ]
+        key.cluster.sent = []
+        key.cluster.deliver(0, .batch(key.cluster.ids[1], messages))
+        let answers: [PeerMessage] = [
+            .lock(.granted(tag: 1)), .lock(.waits(tag: 2)), .fetched(tag: 3, .absent), .lock(.granted(tag: 2)),
+        ]
+        #expect(key.cluster.sent.map(\.message) == answers)
+    }
+
     @Test func concurrentGetsAskTheSamePeer() throws {
         let cluster = try TestCluster(count: 3)
         cluster.nodes[0].diskStuck = true

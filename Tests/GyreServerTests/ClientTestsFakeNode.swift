@@ -146,7 +146,7 @@ private final class FakeConnection: ChannelInboundHandler {
             case .hangUp where request == .admin(.status): return
             case .hangUp: return context.close(promise: nil)
             }
-        case .helloReply, .response, .peer: return context.close(promise: nil)
+        case .helloReply, .response, .peer, .batch: return context.close(promise: nil)
         }
         context.writeAndFlush(NIOAny(out), promise: nil)
     }

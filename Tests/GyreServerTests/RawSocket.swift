@@ -9,6 +9,7 @@ import TestSocket
 final class RawSocket {
     private let socket: TestSocket
     private var decoder = FrameDecoder()
+    private var batched: ArraySlice<PeerMessage> = []
 
     init(_ socket: TestSocket) { self.socket = socket }
 
@@ -28,10 +29,16 @@ final class RawSocket {
     /// Says nothing more; reading goes on.
     func finishSending() { self.socket.finishSending() }
 
-    /// The next frame; nil when the other side has closed or reset the connection.
+    /// The next frame, with each message of a batch as its own frame; nil when the other side has closed or reset the
+    /// connection.
     func receive() throws -> Frame? {
         while true {
-            if let frame = try self.decoder.next() { return frame }
+            if let message = self.batched.popFirst() { return .peer(message) }
+            if let frame = try self.decoder.next() {
+                guard case .batch(let messages) = frame else { return frame }
+                self.batched = messages[...]
+                continue
+            }
             let chunk = try self.socket.receive()
             if chunk.isEmpty { return nil }
             self.decoder.append(ByteBuffer(bytes: chunk))

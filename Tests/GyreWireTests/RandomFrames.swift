@@ -375,7 +375,7 @@ struct Conversation: Equatable {
                     self.frames.append(frame)
                     switch frame {
                     case .hello, .helloReply: decoder.completeHandshake()
-                    case .request, .response, .peer: break
+                    case .request, .response, .peer, .batch: break
                     }
                 }
             } catch {
@@ -390,6 +390,6 @@ struct Conversation: Equatable {
 func isHandshake(_ frame: Frame) -> Bool {
     switch frame {
     case .hello, .helloReply: true
-    case .request, .response, .peer: false
+    case .request, .response, .peer, .batch: false
     }
 }

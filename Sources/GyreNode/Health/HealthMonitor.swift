@@ -85,6 +85,9 @@ struct HealthMonitor {
         return gap
     }
 
+    /// Counts a further input of the current step as a step of its own.
+    mutating func countInput() { self.batchSteps += 1 }
+
     /// Notes a tick, and returns for how long the process has run since the last one.
     mutating func noteTick(at now: Instant) -> TimeSpan {
         let gap = now.since(self.lastTick).nanoseconds

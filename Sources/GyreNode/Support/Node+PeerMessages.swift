@@ -5,6 +5,17 @@ import GyreMessages
 import GyreStorage
 
 extension Node {
+    /// Handles the messages of a batch in order.
+    mutating func onPeer(_ node: NodeID, _ messages: [PeerMessage], random: inout SeededRandom) {
+        for index in messages.indices {
+            if index > 0 {
+                self.finishInput()
+                self.monitor.countInput()
+            }
+            self.onPeer(node, messages[index], random: &random)
+        }
+    }
+
     /// Passes a peer's message to the part of the node that handles it.
     mutating func onPeer(_ node: NodeID, _ message: PeerMessage, random: inout SeededRandom) {
         // The other members must not rely on a disk that lacks writes which this node has acknowledged.

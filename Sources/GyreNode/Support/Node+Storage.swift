@@ -30,15 +30,6 @@ extension Node {
             || !self.transactions.prepared.isEmpty && self.transactions.prepared[name] != nil
     }
 
-    /// Handles the replies from the record cache as if each had arrived in its own step.
-    mutating func handleCachedReplies() {
-        while let reply = self.cachedReplies.popFirst() {
-            self.onStorageUnlessHeld(reply)
-            self.finishStep()
-            if self.cuts.hasWork { self.finishCutWork() }
-        }
-    }
-
     /// Handles a reply from storage, unless a backup holds it.
     mutating func onStorageUnlessHeld(_ reply: StorageReply) {
         if !self.cuts.deferIfHolding(reply) { self.onStorage(reply) }

@@ -5,10 +5,15 @@ import GyreNode
 /// Sends requests to the node and passes the responses to closures instead of a connection. Confined to the shell's
 /// loop.
 final class CallbackCaller {
+    /// A generic container would wrap a bare closure in a second one, which costs an allocation per request.
+    private struct Callback {
+        let run: (ClientResponse) -> Void
+    }
+
     /// The ID in the `ConnectionTable`, by which responses are routed to this caller.
     let id: UInt64
     private unowned let shell: NodeShell
-    private var waiting = RequestSlots<(ClientResponse) -> Void>()
+    private var waiting = RequestSlots<Callback>()
 
     init(id: UInt64, shell: NodeShell) {
         self.id = id
@@ -20,7 +25,7 @@ final class CallbackCaller {
         _ request: ClientRequest, timeout: TimeSpan, trace: TraceContext? = nil,
         then: @escaping (ClientResponse) -> Void
     ) {
-        let address = ReplyAddress(connection: self.id, request: self.waiting.insert(then))
+        let address = ReplyAddress(connection: self.id, request: self.waiting.insert(Callback(run: then)))
         if let trace {
             self.shell.deliver(.tracedClient(address, request, timeout: timeout, trace))
         } else {
@@ -30,14 +35,15 @@ final class CallbackCaller {
 
     /// Sends a transaction request to the node. `then` is called once.
     func ask(_ request: TransactionRequest, then: @escaping (ClientResponse) -> Void) {
-        self.shell.deliver(.transaction(ReplyAddress(connection: self.id, request: self.waiting.insert(then)), request))
+        let address = ReplyAddress(connection: self.id, request: self.waiting.insert(Callback(run: then)))
+        self.shell.deliver(.transaction(address, request))
     }
 
     /// Passes the node's response to the closure that waits for it.
-    func reply(_ response: ClientResponse, to request: UInt64) { self.waiting.take(request)?(response) }
+    func reply(_ response: ClientResponse, to request: UInt64) { self.waiting.take(request)?.run(response) }
 
     /// Fails all pending requests with a timeout, because the node will not answer them.
     func close() {
-        for then in self.waiting.takeAll() { then(.failed(.timeout)) }
+        for callback in self.waiting.takeAll() { callback.run(.failed(.timeout)) }
     }
 }

@@ -209,8 +209,10 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         switch frame {
         case .peer(let message):
             guard case .peer(let node) = self.phase else { return self.refuseFrame() }
-            self.shell.counters.peerReceived[PeerKind.of(message).rawValue] &+= 1
             self.shell.receive(message, from: node)
+        case .batch(let messages):
+            guard case .peer(let node) = self.phase else { return self.refuseFrame() }
+            self.shell.receive(messages, from: node)
         case .request(let tag, let timeout, let request):
             guard case .client(let format) = self.phase else { return self.refuseFrame() }
             if case .admin(.login(let user, let secret)) = request { return self.onLogin(tag, user, secret) }

@@ -130,7 +130,7 @@ private final class WaitingConnection: ChannelInboundHandler {
                     guard self.admits(hello, context) else { return context.close(promise: nil) }
                 case .request(let tag, _, .admin(let request)):
                     self.send(.response(tag: tag, self.response(to: request)), context)
-                case .request, .helloReply, .response, .peer: return context.close(promise: nil)
+                case .request, .helloReply, .response, .peer, .batch: return context.close(promise: nil)
                 }
             }
         } catch { context.close(promise: nil) }

@@ -144,7 +144,7 @@ private final class StatusAsker: ChannelInboundHandler {
                     self.send(.request(tag: 1, timeoutMilliseconds: 3_000, .admin(.status)), context)
                 case .response(_, .status(let report)):
                     self.promise.succeed(report)
-                case .hello, .request, .response, .peer: context.close(promise: nil)
+                case .hello, .request, .response, .peer, .batch: context.close(promise: nil)
                 }
             }
         } catch { context.close(promise: nil) }

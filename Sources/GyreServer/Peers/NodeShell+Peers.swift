@@ -84,6 +84,7 @@ extension NodeShell {
 
     /// Handles a message that arrived on a peer's inbound connection.
     func receive(_ message: PeerMessage, from node: NodeID) {
+        self.counters.peerReceived[PeerKind.of(message).rawValue] &+= 1
         if message.isMarker, self.hasSeveralConnections(of: node) {
             // A question about gaps is dropped, because its sender repeats it. A later marker of tombstone collection
             // belongs to a later round, so it replaces the earlier one.
@@ -101,6 +102,13 @@ extension NodeShell {
         }
         guard let spans = self.spans else { return self.deliver(.peer(node, message)) }
         self.deliver(.peer(node, spans.onReceive(message, from: node, at: self.now.instant)))
+    }
+
+    /// Handles a batch that arrived on a peer's inbound connection.
+    func receive(_ messages: [PeerMessage], from node: NodeID) {
+        for index in messages.indices { self.counters.peerReceived[PeerKind.of(messages[index]).rawValue] &+= 1 }
+        guard let spans = self.spans else { return self.deliver(.batch(node, messages)) }
+        self.deliver(.batch(node, messages.map { spans.onReceive($0, from: node, at: self.now.instant) }))
     }
 
     /// Whether a peer has several inbound connections. An older one may then still carry unread messages.

@@ -33,6 +33,8 @@ final class PeerLink: ChannelInboundHandler {
     private var greeting = ForeignGreeting()
     private var phase = Phase.dialling
     private var output = ConnectionOutput()
+    /// The latest short messages. They are appended to `output` before any other frame, and at the end of the turn.
+    private var batch = MessageBatch()
     /// The channel's writability, cached because every message checks it.
     private var isWritable = false
     /// The unsent bytes that are currently charged to the memory budget.
@@ -157,6 +159,7 @@ final class PeerLink: ChannelInboundHandler {
             "rejected the certificate of a peer", about: self.address, ["reason": "\(reason)"], level: .warning)
         self.explain(.certificate, reason)
         self.output = ConnectionOutput()
+        self.batch = MessageBatch()
         self.close()
     }
 
@@ -344,12 +347,24 @@ final class PeerLink: ChannelInboundHandler {
     }
 
     private func write(_ message: PeerMessage) -> Bool {
-        do throws(WireError) { try FrameEncoder.encode(message, into: &self.output.bytes) } catch {
-            self.shell.counters.framesUnsendable += 1
-            return false
+        if !self.addToBatch(message) {
+            self.batch.end(into: &self.output.bytes)
+            do throws(WireError) { try FrameEncoder.encode(message, into: &self.output.bytes) } catch {
+                self.shell.counters.framesUnsendable += 1
+                return false
+            }
         }
         self.shell.counters.peerSent[PeerKind.of(message).rawValue] &+= 1
         self.markDirty()
+        return true
+    }
+
+    /// Returns false if the message needs a frame of its own.
+    private func addToBatch(_ message: PeerMessage) -> Bool {
+        // Check the size first, so that a large record is not encoded twice.
+        guard self.format >= .batches, message.recordBytes < MessageBatch.entryBytesMax, self.batch.append(message)
+        else { return false }
+        if self.batch.isFull { self.batch.end(into: &self.output.bytes) }
         return true
     }
 
@@ -370,6 +385,7 @@ final class PeerLink: ChannelInboundHandler {
 
     /// Writes the output of this turn of the event loop.
     func flush() {
+        self.batch.end(into: &self.output.bytes)
         guard let context = self.context, var rest = self.output.takeRest() else { return }
         self.shell.counters.sentBytes &+= UInt64(rest.readableBytes)
         if self.output.isLookDue() || self.countedBytes > 0 {

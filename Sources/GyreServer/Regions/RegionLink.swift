@@ -100,7 +100,7 @@ final class RegionLink: ChannelInboundHandler {
             self.end(
                 reason.hasPrefix("unreadable frame")
                     ? "the remote node does not support regions; upgrade it to 0.10.0 or later" : reason)
-        case .hello, .helloReply, .request, .response: self.end("the remote node sent an unexpected frame")
+        case .hello, .helloReply, .request, .response, .batch: self.end("the remote node sent an unexpected frame")
         }
     }
 

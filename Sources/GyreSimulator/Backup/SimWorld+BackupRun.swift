@@ -32,6 +32,7 @@ extension SimulationPlan {
         self.deletion.countMax = 64
         self.sendsEarly = options.seed % 4 == 3
         self.cachesReads = options.cachesReads
+        self.batchesMessages = options.batchesMessages
         self.replacesConnections = random.chance(1, in: 4)
         // A backup is guaranteed to be consistent only while few nodes are down, so faults are rarer than in other
         // runs.

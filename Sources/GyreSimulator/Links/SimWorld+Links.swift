@@ -76,18 +76,10 @@ extension SimWorld {
             self.marks[.staleConnection, default: 0] += 1
             return
         }
-        self.told?.peerBytes += bytes.readableBytes
-        var decoder = FrameDecoder(handshakeDone: true)
-        decoder.append(bytes)
-        let frame: Frame?
-        do { frame = try decoder.next() } catch {
-            throw Violation("wire", "node \(to) cannot decode a message from node \(from): \(error)")
+        let message = try self.arrive(bytes, from: from, at: to)
+        if self.plan.batchesMessages, message.mayBeBatched, self.nodes[to].format >= .batches {
+            return try self.deliverBatch(beginningWith: message, from: from, to: to, connection: connection)
         }
-        guard case .peer(let message) = frame else {
-            throw Violation("wire", "node \(from) sent a frame that is not a peer message")
-        }
-        self.hash.record(UInt64(to))
-        self.trace?.onMessage(message, from: from, to: to, hasArrived: true)
         if case .published(let channel, let text) = message {
             return self.nodes[to].incarnation?.redis?.service.receive(text, on: channel, from: self.nodes[from].id)
                 ?? ()
@@ -97,6 +89,25 @@ extension SimWorld {
         }
         try self.receive(message, from: from, as: self.apparentSender(of: message, from: from, to: to), at: to)
         try self.forgeAnswers(to: message, from: from, at: to)
+    }
+
+    /// Decodes a frame, and records its arrival.
+    func arrive(_ bytes: ByteBuffer, from: Int, at to: Int) throws(Violation) -> PeerMessage {
+        self.told?.peerBytes += bytes.readableBytes
+        guard case .peer(let message) = try self.decode(bytes, from: from, at: to) else {
+            throw Violation("wire", "node \(from) sent a frame that is not a peer message")
+        }
+        self.hash.record(UInt64(to))
+        self.trace?.onMessage(message, from: from, to: to, hasArrived: true)
+        return message
+    }
+
+    func decode(_ bytes: ByteBuffer, from: Int, at to: Int) throws(Violation) -> Frame? {
+        var decoder = FrameDecoder(handshakeDone: true)
+        decoder.append(bytes)
+        do { return try decoder.next() } catch {
+            throw Violation("wire", "node \(to) cannot decode a message from node \(from): \(error)")
+        }
     }
 
     func onConnect(_ from: Int, _ to: Int, incarnation: UInt64) throws(Violation) {

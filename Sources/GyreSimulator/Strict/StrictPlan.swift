@@ -57,6 +57,7 @@ extension SimulationPlan {
         self.deletion.expiryDelay = .seconds(1)
         self.sendsEarly = options.seed % 4 == 3
         self.cachesReads = options.cachesReads
+        self.batchesMessages = options.batchesMessages
         self.replacesConnections = random.chance(1, in: 4)
         // Requests cannot succeed without a majority, so faults are rarer than in other runs.
         self.faultInterval = .milliseconds(random.within(1_000...4_000) * Int64(max(1, self.faults.count)))

@@ -50,6 +50,12 @@ package struct EventQueue<Event> {
     /// Advances the clock to `time`. No event may be due before then.
     mutating func pass(to time: Instant) { self.now = max(self.now, time) }
 
+    /// The next event, if it is due by `limit`.
+    func peek(until limit: Instant) -> Event? {
+        guard let first = self.heap.min, first.time <= limit else { return nil }
+        return self.pool[first.slot]
+    }
+
     /// Removes the next event and advances the clock to its time. Returns nil if no event is due by `limit`.
     package mutating func next(until limit: Instant) -> Event? {
         guard let first = self.heap.min, first.time <= limit else { return nil }

@@ -267,7 +267,7 @@ extension PeerMessage {
         case .clockProbe: return .clockProbe(tag: tag, try ClockProbe(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .restoreRequest, .membership, .repair, .buckets,
             .ring, .traced,
-            .lock, .clocks, .tombstones, .access, .published, .transaction, .region, .strictness:
+            .lock, .clocks, .tombstones, .access, .published, .transaction, .region, .strictness, .batch:
             throw .invalid(field: "peer message")
         }
     }

@@ -11,6 +11,7 @@ import NIOCore
 /// - 0x10 client request: u64 tag, u32 timeout in ms, request
 /// - 0x11 client response: u64 tag, response
 /// - 0x12 restore request: as 0x10, for a put with flag 32
+/// - 0x43 batch (format 27): see `MessageBatch`
 package enum Frame: Hashable, Sendable {
     /// The first frame, sent by the side that opened the connection.
     case hello(Hello)
@@ -22,6 +23,8 @@ package enum Frame: Hashable, Sendable {
     case response(tag: UInt64, ClientResponse)
     /// A message between nodes.
     case peer(PeerMessage)
+    /// Several messages between nodes, in the order in which they were sent.
+    case batch([PeerMessage])
 
     /// Reads the payload of one frame. Throws if bytes are left over.
     init(kind: FrameKind, decoding payload: inout ByteReader) throws(DecodeError) {
@@ -42,6 +45,7 @@ package enum Frame: Hashable, Sendable {
             .lock, .clocks, .tombstones, .access, .published, .fetchTail, .behind, .transaction, .region, .strictness,
             .cut, .clockProbe:
             self = .peer(try PeerMessage(kind: kind, decoding: &payload))
+        case .batch: self = .batch(try MessageBatch.messages(decoding: &payload))
         }
         try payload.requireEnd()
     }

@@ -52,6 +52,10 @@ package enum FrameEncoder {
             try Self.encode(request, tag: tag, timeoutMilliseconds: timeout, into: &buffer)
         case .response(let tag, let response): try Self.encode(response, tag: tag, into: &buffer)
         case .peer(let message): try Self.encode(message, into: &buffer)
+        case .batch(let messages):
+            try Self.append(.batch, to: &buffer) { out throws(DecodeError) in
+                try MessageBatch.encode(messages, into: &out)
+            }
         }
     }
 

@@ -74,6 +74,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case cut = 0x41
     /// `PeerMessage.clockProbe`. Requires protocol version 26.
     case clockProbe = 0x42
+    /// Several messages between nodes (`MessageBatch`). Requires protocol version 27.
+    case batch = 0x43
 
     /// Whether this kind is valid only during the handshake.
     package var isHandshake: Bool { self == .hello || self == .helloReply }
