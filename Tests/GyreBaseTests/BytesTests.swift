@@ -49,7 +49,7 @@ import Testing
         writer.writeCounted("naïve")
         // Longer than any memory it had so far.
         writer.writeCounted(ByteBuffer(repeating: 7, count: 5_000))
-        writer.setInteger(0x0809_0A0B_0C0D_0E0F, at: start)
+        writer.setInteger(0x0809_0A0B_0C0D_0E0F as UInt64, at: start)
         let hash = writer.xxh3(from: start)
         buffer = writer.finish()
         #expect(buffer.readString(length: 5) == "front")
