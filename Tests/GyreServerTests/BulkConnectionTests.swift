@@ -20,8 +20,10 @@ private final class MockPeer {
     private let test: TestServer
     private let inbound: RawSocket
     private let clusterID: ClusterID?
+    private let version: UInt16
 
-    init(of test: TestServer) throws {
+    init(of test: TestServer, version: UInt16 = WireLimits.protocolVersion) throws {
+        self.version = version
         self.test = test
         self.listener = try TestListener(waitSeconds: 30)
         self.inbound = try RawSocket(port: test.port)
@@ -38,7 +40,7 @@ private final class MockPeer {
     /// Accepts and welcomes the next connection.
     func accept(as node: NodeID = MockPeer.id) throws -> RawSocket {
         let socket = try self.listener.acceptFrames()
-        _ = try socket.welcome(as: node, cluster: "gyre", clusterID: self.clusterID)
+        _ = try socket.welcome(as: node, cluster: "gyre", clusterID: self.clusterID, version: self.version)
         return socket
     }
 
@@ -114,6 +116,17 @@ struct BulkConnectionTests {
             second = nil
             #expect(try peer.link?.tags(3) == [2, 3, 6])
             #expect(try await peer.heldBytes() == 0)
+        }
+    }
+
+    @Test(arguments: [(26, []), (27, [2, 1])] as [(UInt16, [Int])])
+    func shortMessagesShareAFrameOnlyIfThePeerReadsBatches(version: UInt16, batchSizes: [Int]) async throws {
+        try await TestServer.with { test in
+            let peer = try MockPeer(of: test, version: version)
+            try await peer.request(
+                self.short(1, "a"), self.short(2, "b"), .tombstones(.marker(round: 3)), self.short(4, "c"))
+            #expect(try peer.link?.tags(4) == [1, 2, 3, 4])
+            #expect(peer.link?.batchSizes == batchSizes)
         }
     }
 

@@ -9,6 +9,8 @@ import TestSocket
 final class RawSocket {
     private let socket: TestSocket
     private var decoder = FrameDecoder()
+    /// The number of messages in each batch that has arrived.
+    private(set) var batchSizes: [Int] = []
     private var batched: ArraySlice<PeerMessage> = []
 
     init(_ socket: TestSocket) { self.socket = socket }
@@ -37,6 +39,7 @@ final class RawSocket {
             if let frame = try self.decoder.next() {
                 guard case .batch(let messages) = frame else { return frame }
                 self.batched = messages[...]
+                self.batchSizes.append(messages.count)
                 continue
             }
             let chunk = try self.socket.receive()
@@ -54,10 +57,11 @@ final class RawSocket {
     }
 
     /// Reads the hello of a node that dialled here, and welcomes it in the name of `node`.
-    func welcome(as node: NodeID, cluster: String, clusterID: ClusterID?) throws -> Hello? {
+    func welcome(as node: NodeID, cluster: String, clusterID: ClusterID?, version: UInt16 = WireLimits.protocolVersion)
+        throws -> Hello?
+    {
         guard case .hello(let hello) = try self.receive() else { return nil }
-        let welcome = Welcome(
-            protocolVersion: WireLimits.protocolVersion, cluster: cluster, node: node, clusterID: clusterID)
+        let welcome = Welcome(protocolVersion: version, cluster: cluster, node: node, clusterID: clusterID)
         try self.send(.helloReply(HelloReply(welcome)))
         self.decoder.completeHandshake()
         return hello
