@@ -60,6 +60,17 @@ package struct DiskRoom: Hashable, Sendable {
         self.freeBytes < (already ? self.reserveBytes / 4 * 5 : self.reserveBytes)
     }
 
+    /// The additional space that `bytes` more bytes need in order to stay out of the reserve; 0 if they fit.
+    package func shortfall(for bytes: UInt64) -> UInt64 {
+        guard bytes > 0 else { return 0 }
+        let (needed, overflows) = bytes.addingReportingOverflow(self.reserveBytes)
+        return overflows ? .max : needed - min(needed, self.freeBytes)
+    }
+
+    /// Whether a node whose share grows must check that the rest of its fetches fits. Pausing them at this point leaves
+    /// room for client writes.
+    package var isNearReserve: Bool { self.freeBytes < self.reserveBytes / 2 * 3 }
+
     /// Whether a node whose disk is full may still coordinate a write of `bytes` bytes.
     package func coordinates(_ need: DiskNeed, bytes: Int) -> Bool {
         need != .addition && self.takesCopy(need, bytes: bytes)

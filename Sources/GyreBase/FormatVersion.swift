@@ -92,9 +92,12 @@ extension FormatVersion {
     package static let gaps = Self(rawValue: 27)
     /// The short messages of client requests travel between nodes in batches.
     package static let batches = Self.gaps
+    /// A ring change can be canceled, and a dead node can be replaced without one. An older program could not read the
+    /// stored ring during a change.
+    package static let ringCancellation = Self(rawValue: 28)
 
     /// The newest format that this program reads. It writes this format once all members can read it.
-    package static let newest = Self.gaps
+    package static let newest = Self.ringCancellation
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -125,6 +128,7 @@ extension FormatVersion {
         Row(.tracking, firstRelease: "0.22.0", diskUpgrade: .never),
         Row(.openPromises, firstRelease: "0.23.0", diskUpgrade: .never),
         Row(.gaps, firstRelease: "0.24.0", diskUpgrade: .never),
+        Row(.ringCancellation, firstRelease: "0.25.0", diskUpgrade: .automatic),
     ]
 }
 

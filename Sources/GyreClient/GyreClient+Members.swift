@@ -27,6 +27,26 @@ extension GyreClient {
         return report
     }
 
+    /// Whether this client was given only one address, which therefore identifies a node.
+    package var hasOneAddress: Bool {
+        get async {
+            await withCheckedContinuation { continuation in
+                self.onLoop { continuation.resume(returning: $0?.seeds.count == 1) }
+            }
+        }
+    }
+
+    /// The report of the node at the first address that this client was given; nil if it does not answer.
+    package func seedReport(timeout: Duration) async -> StatusReport? {
+        let span = timeout.span
+        return await withCheckedContinuation { continuation in
+            self.onLoop { client in
+                guard let client else { return continuation.resume(returning: nil) }
+                client.askSeedStatus(timeout: span) { continuation.resume(returning: $0) }
+            }
+        }
+    }
+
     private func knownMembers() async -> [MemberRecord] {
         await withCheckedContinuation { continuation in
             self.onLoop { continuation.resume(returning: $0?.view.members ?? []) }

@@ -17,6 +17,22 @@ extension [Removal] {
 
 /// The permanent removal of nodes.
 extension GyreClient {
+    /// Returns the names that identify only removed nodes.
+    package func removedAlready(among names: [String]) async throws(GyreError) -> [String] {
+        let records = try await self.freshReport(until: .now() + self.amount(nil)).members.map(\.record)
+        return names.filter { name in
+            let named = records.filter { $0.name == name }
+            return !named.isEmpty && named.allSatisfy { $0.state == .removed }
+        }
+    }
+
+    /// Asks the remover to remove one node.
+    @discardableResult
+    func askToRemove(_ node: NodeID, isForced: Bool) async throws(GyreError) -> RingReport {
+        let report = try await self.freshReport(until: .now() + self.amount(nil))
+        return try await self.asked(.remove(node, isForced: isForced), of: report.remover(of: [node]))
+    }
+
     /// Removes nodes, after checking all of them.
     ///
     /// - Returns: the partitions that have lost their last copy; nil if there are none.
@@ -38,38 +54,24 @@ extension GyreClient {
         if let lost, !isForced, !pending.isEmpty, pending.allSatisfy({ $0.record.liveness == .dead }) {
             throw GyreError(.badRequest, lost.refusal(of: removals.command))
         }
-        if removals.count == 1 {
-            do throws(GyreError) {
-                try await self.asked(.remove(removals[0].record.node, isForced: isForced))
-                return lost
-            } catch {
-                // The request may have reached the node that is being removed, which cannot remove itself. Ask another
-                // node.
-                guard isForced, error.code == .badRequest else { throw error }
-            }
+        if removals.count == 1, !isForced {
+            try await self.askToRemove(removals[0].record.node, isForced: false)
+            return lost
         }
         let report = try await self.freshReport(until: .now() + self.amount(nil))
         if !isForced { try await self.check(together: pending, report) }
-        // Ask a node that stays. A node cannot remove itself, and its peers ignore it once it has been removed.
-        let remaining = report.members.map(\.record).filter { record in
-            record.state != .removed && record.liveness == .alive
-                && !removals.contains { $0.record.node == record.node }
-        }
-        guard let remover = remaining.first(where: { $0.node == report.me }) ?? remaining.first else {
+        guard let remover = report.remover(of: removals.map(\.record.node)) else {
             throw GyreError(
                 .badRequest, "no running node would remain, so no node was removed", try: "start another node first")
         }
-        try await self.remove(removals, through: remover.node, isForced: isForced)
+        try await self.remove(removals, through: remover, isForced: isForced)
         return lost
     }
 
     private func remove(_ removals: [Removal], through node: NodeID, isForced: Bool) async throws(GyreError) {
         for (index, removal) in removals.enumerated() {
-            let request = ClientRequest.admin(.ring(.remove(removal.record.node, isForced: isForced)))
             do throws(GyreError) {
-                guard case .ring = try await self.ask(node, request, until: .now() + self.amount(nil)) else {
-                    throw Self.unexpectedResponse
-                }
+                try await self.asked(.remove(removal.record.node, isForced: isForced), of: node)
             } catch {
                 guard index > 0 else { throw error }
                 let done = removals[..<index].map(\.argument).joined(separator: ", ")
@@ -107,6 +109,18 @@ extension GyreClient {
 }
 
 extension StatusReport {
+    /// The running owner with the lowest ID that is not among `nodes`, or else any other running member.
+    ///
+    /// All clients choose the same node, so its checks see concurrent removals in order. A node cannot remove itself,
+    /// and its peers ignore it once it has been removed.
+    fileprivate func remover(of nodes: [NodeID]) -> NodeID? {
+        let remaining = self.members.filter {
+            $0.record.state != .removed && $0.record.liveness == .alive && !nodes.contains($0.record.node)
+        }
+        let owners = remaining.filter { $0.ownedSlots > 0 && $0.record.healthFault != .stalledDisk }
+        return (owners.isEmpty ? remaining : owners).map(\.record.node).min()
+    }
+
     /// The owners that are not leaving, and the running nodes that will join without an operator's command.
     fileprivate var futureOwners: [MemberRecord] {
         let records = self.members.map(\.record)

@@ -87,7 +87,8 @@ extension GyreError {
         mayHaveHappened: true)
 
     private static let notMember = GyreError(
-        .notMember, "the node is not a member of the cluster yet", try: "wait until it has joined")
+        .notMember, "the node is not a member of the cluster yet, or is leaving or stopping",
+        try: "send the request to another node, or check the state of this one with 'gyre status'")
 
     private static let diskFull = GyreError(
         .unavailable, "the disks of the nodes that store this key are full; nothing was changed",

@@ -23,6 +23,8 @@ package struct ReplicasPlan: Sendable {
         package let bytesFetched: UInt64
         /// The estimated number of bytes that the node deletes after the change.
         package let bytesFreed: UInt64
+        /// The free disk space after the node has fetched its partitions; nil if it is unknown.
+        package let freeBytesAfter: UInt64?
     }
 
     /// N, R and W before the change.
@@ -33,8 +35,9 @@ package struct ReplicasPlan: Sendable {
     package let shares: [Share]
     /// The estimated duration of the change.
     package let seconds: Double
-    /// One sentence for each problem that the change would cause.
-    package let risks: [String]
+    /// One sentence for each quorum setting under which reads could become stale.
+    package let staleReads: [String]
+    package let space: SpaceEstimate
 
     /// The total number of bytes to transfer.
     package var bytes: UInt64 { self.shares.reduce(0) { $0 &+ $1.bytesFetched } }
@@ -60,14 +63,15 @@ extension GyreClient {
             throw Self.unexpectedResponse
         }
         let change = ReplicasChange(to: count, from: Int(buckets.replicas), state: state, members: status.members)
-        let silent = state.base.map(\.node).filter { status.report(of: $0) == nil }
+        let rings = try ClusterRings(status, state)
+        let silent = rings.base.members.map(\.node).filter { status.report(of: $0) == nil }
         if let reason = change.objection(nodes: state.base.count, silent: silent) {
             throw GyreError(.badRequest, reason)
         }
         guard state.next == nil else { throw GyreError(.badRequest, ReplicasChange.busy) }
         do throws(RingError) {
-            return try ReplicasPlan(replicas: count, status, state, buckets)
-        } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(ErrorText.text(of: error))") }
+            return try ReplicasPlan(replicas: count, rings, buckets)
+        } catch { throw GyreError(error) }
     }
 
     /// Starts to change N. When this returns, an owner has recorded the change on disk.
@@ -81,9 +85,8 @@ extension GyreClient {
 }
 
 extension ReplicasPlan {
-    fileprivate init(
-        replicas count: Int, _ status: ClusterStatus, _ state: RingState, _ buckets: BucketReport
-    ) throws(RingError) {
+    fileprivate init(replicas count: Int, _ rings: ClusterRings, _ buckets: BucketReport) throws(RingError) {
+        let status = rings.status
         let partitions = Int(status.reports[0].partitionCount)
         let before = Numbers(replicas: Int(buckets.replicas), reads: Int(buckets.reads), writes: Int(buckets.writes))
         // If the nodes have different R or W settings, a client can rely only on the smallest.
@@ -92,37 +95,30 @@ extension ReplicasPlan {
         }
         let after = Numbers(
             replicas: count, reads: size(StatusReport.readsSetting), writes: size(StatusReport.writesSetting))
-        let base = try Ring(
-            members: state.base, options: RingOptions(partitionCount: partitions, replicas: before.replicas))
-        let next = try Ring(members: state.base, options: RingOptions(partitionCount: partitions, replicas: count))
+        let base = rings.base
+        let next = try Ring(members: base.members, options: RingOptions(partitionCount: partitions, replicas: count))
         var gained: [NodeID: Int] = [:]
         for partition in (0..<partitions).map(PartitionID.init) {
             for node in next.owners(of: partition) where !base.owners(of: partition).contains(node) {
                 gained[node, default: 0] += 1
             }
         }
-        let bytes = status.reports.reduce(0) { $0 &+ $1.diskBytes } / UInt64(partitions * base.ownersPerPartition)
-        var (shares, risks) = ([Share](), Self.staleReads(before, after, buckets))
-        for node in state.base.map(\.node) {
-            let (owned, owns, gains) = (base.share(of: node).owned, next.share(of: node).owned, gained[node] ?? 0)
-            let share = Share(
-                name: nodeName(node, among: status.members), before: owned, after: owns,
-                bytesFetched: UInt64(gains) &* bytes, bytesFreed: UInt64(owned + gains - owns) &* bytes)
-            shares.append(share)
-            if gains > 0, status.report(of: node)?.lacksRoom(for: share.bytesFetched) ?? false {
-                risks.append(
-                    "the disk of \(share.name) does not have enough free space for the new replicas, so the "
-                        + "change would wait until you free up space"
-                )
-            }
+        let bytes = ChangeEstimate(status, gained: [:], leaving: []).bytesOfPartition
+        let space = SpaceEstimate(status, before: base, after: next)
+        let shares = space.disks.map { disk in
+            let (owned, owns) = (base.share(of: disk.node).owned, next.share(of: disk.node).owned)
+            return Share(
+                name: disk.name, before: owned, after: owns, bytesFetched: disk.bytesFetched,
+                bytesFreed: UInt64(owned + gained[disk.node, default: 0] - owns) &* bytes,
+                freeBytesAfter: disk.freeBytesAfter)
         }
         // When N decreases, nodes hand over a fraction of the data that they would hand over if they left.
         let fetching = ChangeEstimate(status, gained: gained, leaving: []).seconds
-        let leaving = ChangeEstimate(status, gained: gained, leaving: state.base.map(\.node)).seconds - fetching
+        let leaving = ChangeEstimate(status, gained: gained, leaving: base.members.map(\.node)).seconds - fetching
         let surplus = max(0, 1 - Double(next.ownersPerPartition) / Double(base.ownersPerPartition))
         self.init(
-            before: before, after: after, shares: shares.sorted { $0.name < $1.name },
-            seconds: fetching + leaving * surplus, risks: risks)
+            before: before, after: after, shares: shares, seconds: fetching + leaving * surplus,
+            staleReads: Self.staleReads(before, after, buckets), space: space)
     }
 
     /// Describes the quorum settings under which reads see every acknowledged write now, but would not after the
@@ -155,14 +151,5 @@ extension ReplicasPlan.Numbers {
         self.init(
             replicas: bucket.replicas, reads: max(bucket.reads, bucket.primaryReads),
             writes: max(bucket.writes, bucket.primaryWrites))
-    }
-}
-
-extension StatusReport {
-    /// Whether the node's disk would be too full to accept puts after it fetches `bytes`.
-    fileprivate func lacksRoom(for bytes: UInt64) -> Bool {
-        func value(_ name: String) -> UInt64? { self.counters.first { $0.name == name }?.value }
-        guard let free = value(Self.diskFree), let size = value(Self.diskSize) else { return false }
-        return DiskRoom(freeBytes: free - min(free, bytes), sizeBytes: size).refusesPuts(already: false)
     }
 }

@@ -64,6 +64,8 @@ package struct RingPlan: Sendable {
         package let before: Double
         /// From 0 to 1.
         package let after: Double
+        /// The free disk space after the node has fetched its partitions; nil if it is unknown or the node departs.
+        package let freeBytesAfter: UInt64?
     }
 
     package let actions: [RingAction]
@@ -87,9 +89,14 @@ package struct RingPlan: Sendable {
     package let replicas: Int
     /// The names of the owners that are down and are not removed by the plan. The change waits for them.
     package let awaited: [String]
+    package let space: SpaceEstimate
+    package let atRisk: PartitionsAtRisk
+    package let unevenShares: UnevenShares
     /// The argument for `gyre commit`. It encodes the planned actions and identifies the ring that they apply to.
     package let hash: String
 
+    /// Whether the plan only removes dead nodes, which is never refused for lack of space.
+    package var onlyRemoves: Bool { self.actions.allSatisfy { $0 == .remove($0.name) } }
     /// The total number of bytes to transfer.
     package var bytes: UInt64 { self.links.reduce(0) { $0 &+ $1.bytes } }
     /// The total number of partition replicas to transfer.
@@ -134,38 +141,11 @@ extension GyreClient {
     @discardableResult
     package func change(_ action: RingAction, isForced: Bool = false) async throws(GyreError) -> RingReport {
         let node = try await self.member(action.name).node
-        let request: RingRequest =
-            switch action {
-            case .join: .join(node)
-            case .leave: .leave(node, isForced: isForced)
-            case .remove: .remove(node, isForced: isForced)
-            }
-        return try await self.asked(request)
-    }
-
-    /// Replaces the node `old` with `new`, which must not own partitions yet. If `old` is dead, it is removed.
-    /// Otherwise it hands over its data and leaves.
-    ///
-    /// - Returns: the partitions that have lost their last copy; nil if there are none.
-    /// - Throws: `badRequest` if a last copy would be lost, unless `isForced`.
-    package func replace(_ old: String, with new: String, isForced: Bool) async throws(GyreError) -> LastCopies? {
-        let oldRecord = try await self.member(old)
-        let newRecord = try await self.member(new)
-        let isDead = oldRecord.liveness == .dead
-        let lost = isDead ? try await self.lastCopies(of: [oldRecord.node]) : nil
-        if let lost, !isForced {
-            throw GyreError(.badRequest, lost.refusal(of: "gyre replace \(old) --with \(new)"))
+        switch action {
+        case .join: return try await self.asked(.join(node))
+        case .leave: return try await self.asked(.leave(node, isForced: isForced))
+        case .remove: return try await self.askToRemove(node, isForced: isForced)
         }
-        try await self.asked(.takePlace(newRecord.node, of: oldRecord.node))
-        do throws(GyreError) {
-            try await self.asked(
-                isDead ? .remove(oldRecord.node, isForced: true) : .leave(oldRecord.node, isForced: true))
-        } catch {
-            throw error.after(
-                "\(new) was registered as the replacement, but \(old) may still be a member",
-                remedy: "check 'gyre status', and run the command again if \(old) is not being replaced")
-        }
-        return lost
     }
 
     /// Returns the partitions whose only known copies are on the nodes in `gone`, or nil if there are none.
@@ -194,6 +174,21 @@ extension GyreClient {
         return report
     }
 
+    /// Sends `request` to `node`, or to any node if that is nil or this client cannot connect to it.
+    @discardableResult
+    func asked(_ request: RingRequest, of node: NodeID?) async throws(GyreError) -> RingReport {
+        guard let node else { return try await self.asked(request) }
+        let response: ClientResponse
+        do {
+            response = try await self.ask(node, .admin(.ring(request)), until: .now() + self.amount(nil))
+        } catch {
+            guard error.code == .noNodeReachable else { throw error }
+            return try await self.asked(request)
+        }
+        guard case .ring(let report) = response else { throw Self.unexpectedResponse }
+        return report
+    }
+
     /// Plans the combined effect of `actions`.
     ///
     /// - Throws: `badRequest` if a ring change is in progress, an action is invalid for its node, a last copy would be
@@ -217,16 +212,15 @@ extension GyreClient {
             throw GyreError(.badRequest, lost.refusal(of: "gyre remove \(names)"))
         }
         do {
-            return try RingPlanner(status: status, report: first, state: ring.state, changed: changed).plan
+            return try RingPlanner(rings: ClusterRings(status, ring.state), report: first, changed: changed).plan
         } catch let error as GyreError {
             throw error
         } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(ErrorText.text(of: error))") }
     }
 
-    /// Carries out the plan with that hash, if the ring has not changed since.
-    /// - Returns: the nodes that the plan's `remove` steps have removed.
+    /// Computes the plan with that hash again.
     /// - Throws: `badRequest` when the hash is invalid, or belongs to another ring.
-    package func commit(_ hash: String) async throws(GyreError) -> Set<NodeID> {
+    package func plan(hash: String) async throws(GyreError) -> RingPlan {
         let parts = hash.split(separator: "+")
         let actions = parts.dropLast().compactMap { RingAction(text: $0) }
         guard !actions.isEmpty, actions.count == parts.count - 1 else {
@@ -239,6 +233,13 @@ extension GyreClient {
                 .badRequest, "the ring has changed since the plan was created",
                 try: "run 'gyre plan' again and review the new plan")
         }
+        return plan
+    }
+
+    /// Carries out a plan.
+    /// - Returns: the nodes that the plan's `remove` steps have removed.
+    package func commit(_ plan: RingPlan) async throws(GyreError) -> Set<NodeID> {
+        let actions = plan.actions
         var removed: Set<NodeID> = []
         for (index, action) in actions.enumerated() {
             do throws(GyreError) {
@@ -258,16 +259,18 @@ extension GyreClient {
 
 /// Computes a plan from the status reports of the nodes.
 private struct RingPlanner {
-    let status: ClusterStatus
+    let rings: ClusterRings
     let report: StatusReport
-    let state: RingState
     let changed: [(action: RingAction, record: MemberRecord)]
+
+    private var status: ClusterStatus { self.rings.status }
+    private var state: RingState { self.rings.state }
 
     private func name(_ node: NodeID) -> String { nodeName(node, among: self.report.members.map(\.record)) }
 
     /// The owners after the change.
     private var after: [RingMember] {
-        var owners = self.state.base
+        var owners = self.rings.base.members
         for (action, record) in self.changed {
             switch action {
             case .join:
@@ -292,7 +295,7 @@ private struct RingPlanner {
                     .badRequest, "only \(nodes) would remain, but N=\(replicas) requires at least \(replicas)",
                     try: "start another node first")
             }
-            let before = try Ring(members: self.state.base, options: options)
+            let before = self.rings.base
             let next = try Ring(members: owners, options: options)
             let gone = self.changed.filter { if case .remove = $0.action { true } else { false } }.map(\.record.node)
             var links: [RingPlan.Link] = []
@@ -322,21 +325,33 @@ private struct RingPlanner {
             let seed = StableHash.xxh3(before.hash, seed: next.hash &+ self.state.version)
             let hash = actions.map(\.text).joined(separator: "+") + "+" + hexadecimal(seed)
             let awaited = self.status.ownersDown.filter { !gone.contains($0.node) }
+            let space = SpaceEstimate(self.status, before: before, after: next)
             return RingPlan(
-                actions: actions, version: self.state.version, links: links, shares: self.shares(before, next),
+                actions: actions, version: self.state.version, links: links, shares: self.shares(before, next, space),
                 seconds: estimate.seconds, belowDuring: during, belowAfter: below, zonesShared: shared,
-                owners: owners.count, replicas: replicas, awaited: awaited.map(\.name).sorted(), hash: hash)
+                owners: owners.count, replicas: replicas, awaited: awaited.map(\.name).sorted(), space: space,
+                atRisk: self.rings.partitionsAtRisk(without: gone), unevenShares: self.unevenShares(next), hash: hash)
         }
     }
 
-    private func shares(_ before: Ring, _ after: Ring) -> [RingPlan.Share] {
+    private func unevenShares(_ ring: Ring) -> UnevenShares {
+        let owners = ring.members.map { member in
+            UnevenShares.Owner(
+                name: self.name(member.node), zone: member.zone, weight: member.weight,
+                owned: ring.share(of: member.node).owned)
+        }
+        return UnevenShares(owners, verb: "would store")
+    }
+
+    private func shares(_ before: Ring, _ after: Ring, _ space: SpaceEstimate) -> [RingPlan.Share] {
         func fraction(_ share: RingShare) -> Double { Double(share.owned) / Double(max(1, share.total)) }
         let nodes = Set((before.members + after.members).map(\.node)).sorted {
             (self.name($0), $0) < (self.name($1), $1)
         }
         return nodes.map { node in
             RingPlan.Share(
-                name: self.name(node), before: fraction(before.share(of: node)), after: fraction(after.share(of: node)))
+                name: self.name(node), before: fraction(before.share(of: node)), after: fraction(after.share(of: node)),
+                freeBytesAfter: space.disk(of: node)?.freeBytesAfter)
         }
     }
 

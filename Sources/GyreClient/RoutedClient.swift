@@ -37,7 +37,7 @@ package final class RoutedClient {
     /// The known state of the cluster. Several clients on one loop may share it.
     package let view: ClusterView
 
-    private let seeds: [PeerAddress]
+    let seeds: [PeerAddress]
     private let options: ClientOptions
     private let encryption: ConnectionEncryption?
     private let logger: Logger?
@@ -141,6 +141,12 @@ package final class RoutedClient {
             guard case .success(.status(let report)) = result else { return completion(.failure(.init())) }
             completion(.success(report))
         }
+    }
+
+    /// Asks the node at the first seed address for its report.
+    func askSeedStatus(timeout: TimeSpan, completion: @escaping (StatusReport?) -> Void) {
+        guard let line = self.seeds.first.flatMap({ self.lines[$0] }) else { return completion(nil) }
+        self.askStatus(line, timeout: timeout) { completion(try? $0.get()) }
     }
 
     /// Ends all connections; calls in flight and later ones fail.

@@ -50,7 +50,7 @@ package final class RoutedOperation {
         guard case .admin(let request) = self.request else { return false }
         switch request {
         case .clear, .repair, .repairCancel, .access(.change), .access(.setMode): return true
-        case .ring(.join), .ring(.leave), .ring(.remove), .ring(.takePlace), .ring(.replicas): return true
+        case .ring(let request): return request != .report
         default: return false
         }
     }

@@ -26,6 +26,24 @@ extension Membership {
         self.finish(into: &effects)
     }
 
+    /// Withdraws this node's request to leave.
+    package mutating func stay(into effects: inout [MembershipEffect]) {
+        guard self.me.state == .leaving else { return }
+        self.me.state = .normal
+        self.raiseLocalRecord()
+        self.finish(into: &effects)
+    }
+
+    /// Withdraws this node's request for a share of the ring or for another node's place.
+    package mutating func hold(into effects: inout [MembershipEffect]) {
+        guard !self.me.isHeld else { return }
+        self.me.labels.removeAll { $0.name == MemberRecord.placeLabel }
+        self.me.labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes"))
+        self.me.labels.sort()
+        self.raiseLocalRecord()
+        self.finish(into: &effects)
+    }
+
     /// Requests a share of the ring for this node, which was waiting for an operator or for another node's place.
     package mutating func stopWaiting(into effects: inout [MembershipEffect]) {
         let waits = [MemberRecord.holdLabel, MemberRecord.placeLabel]

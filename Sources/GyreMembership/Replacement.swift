@@ -49,6 +49,7 @@ package enum RingPlaces {
 extension Membership {
     /// Makes this node the replacement of the dead member `node`.
     package mutating func takeOver(_ node: NodeID, into effects: inout [MembershipEffect]) {
+        self.me.labels.removeAll { $0.name == MemberRecord.placeLabel || $0.name == MemberRecord.holdLabel }
         self.me.labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: node.description))
         self.me.labels.sort()
         self.raiseLocalRecord()

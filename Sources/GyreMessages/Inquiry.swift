@@ -65,6 +65,8 @@ package struct Inquiry: Hashable, Sendable {
         package static let damage = Self(rawValue: 31)
         /// Continue with the copies that remain.
         package static let acceptLoss = Self(rawValue: 32)
+        /// The node is about to be stopped.
+        package static let stopping = Self(rawValue: 33)
 
         /// The permission that this topic requires. Keys, clients and settings of all buckets are visible only to
         /// administrators.
@@ -93,6 +95,7 @@ package struct Inquiry: Hashable, Sendable {
             case .report: "report"
             case .links, .founding, .regions, .backups, .damage: "status"
             case .acceptLoss: "repair --accept-loss"
+            case .stopping: "can-stop --wait"
             case .changeRegions: "region change"
             case .regionBarrier: "region wait"
             case .changes: "watch"

@@ -42,7 +42,7 @@ package struct ReplicasChange: Sendable {
                 + "upgrade all nodes to 0.7.0 or later first"
         }
         guard self.state.next == nil else { return Self.busy }
-        // Refuse while a node is unreachable. The change cannot be undone and would wait for every owner. Members that
+        // Refuse while a node is unreachable. The change would wait for every owner. Members that
         // are not owners must also be up, unless their disks already have the required format.
         if let away = self.members.first(where: {
             silent.contains($0.node) || $0.liveness == .dead && $0.diskFormat < .replicas

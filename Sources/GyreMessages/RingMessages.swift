@@ -28,16 +28,33 @@ extension RingState {
     /// The minimum encoded size of a member: node, place, weight and length-prefixed zone.
     private static let memberBytesMin = 8 + 8 + 1 + 1
     private static let markBytes = 9
+    private static let nodeBytes = 8
+
+    /// The byte that follows the owners. On the wire and on disk; never renumber.
+    private enum Change: UInt8 {
+        case stable = 0
+        case proposed = 1
+        /// This case and `withCancellation` exist since `FormatVersion.ringCancellation`.
+        case cancelable = 2
+        case withCancellation = 3
+    }
+
+    private var change: Change {
+        if self.next == nil { return .stable }
+        if self.cancellation != nil { return .withCancellation }
+        return self.isCancelable ? .cancelable : .proposed
+    }
 
     /// The oldest format that can represent this state.
     package var format: FormatVersion {
+        if self.isCancelable { return .ringCancellation }
         if self.anyClusterID != nil { return .clusterIdentity }
         return self.replicas == nil ? .first : .replicas
     }
 
     /// Appends the cluster ID if there is one, the encoding's version byte, the current and next N if the state has
-    /// them, the ring version, the owners, and a flag for a change in progress. If that flag is set, the next owners
-    /// and the `RingMark`s follow.
+    /// them, the ring version, the owners, and the kind of change. During a change, the next owners and the
+    /// `RingMark`s follow, and then the excused identities and the marks of a cancellation.
     package func encode(into buffer: inout ByteWriter) {
         if let id = self.anyClusterID {
             buffer.writeInteger(self.clusterID == nil ? Self.proposedIDPrefix : Self.committedIDPrefix)
@@ -50,7 +67,7 @@ extension RingState {
         }
         buffer.writeVarint(self.version)
         Self.encode(self.base, into: &buffer)
-        buffer.writeInteger(self.next == nil ? UInt8(0) : 1)
+        buffer.writeInteger(self.change.rawValue)
         guard let next = self.next else { return }
         Self.encode(next, into: &buffer)
         buffer.writeVarint(UInt64(self.marks.count))
@@ -58,25 +75,32 @@ extension RingState {
             buffer.writeInteger(mark.node.rawValue)
             buffer.writeInteger(mark.stage.rawValue)
         }
+        guard let cancellation = self.cancellation else { return }
+        for nodes in [cancellation.excused, cancellation.marks] {
+            buffer.writeVarint(UInt64(nodes.count))
+            for node in nodes { buffer.writeInteger(node.rawValue) }
+        }
     }
 
     /// Reads what `encode` wrote; refuses lists out of order, too long, or with weights and zones out of bounds.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let first = try buffer.readFixed(as: UInt8.self)
         guard first == Self.committedIDPrefix || first == Self.proposedIDPrefix else {
-            try self.init(versionByte: first, decoding: &buffer)
+            try self.init(versionByte: first, clusterID: nil, decoding: &buffer)
             return
         }
         guard let id = ClusterID(rawValue: try buffer.readFixed()) else { throw .invalid(field: "cluster ID") }
-        let rest = try RingState(versionByte: try buffer.readFixed(), decoding: &buffer)
         let isCommitted = first == Self.committedIDPrefix
+        let rest = try RingState(
+            versionByte: try buffer.readFixed(), clusterID: isCommitted ? id : nil, decoding: &buffer)
         guard isCommitted ? rest.version > 0 : rest.next != nil else { throw .invalid(field: "cluster ID") }
         self.init(
             version: rest.version, base: rest.base, next: rest.next, marks: rest.marks, replicas: rest.replicas,
-            nextReplicas: rest.nextReplicas, clusterID: isCommitted ? id : nil, nextClusterID: id)
+            nextReplicas: rest.nextReplicas, clusterID: rest.clusterID, nextClusterID: id,
+            isCancelable: rest.isCancelable, cancellation: rest.cancellation)
     }
 
-    private init(versionByte: UInt8, decoding buffer: inout ByteReader) throws(DecodeError) {
+    private init(versionByte: UInt8, clusterID: ClusterID?, decoding buffer: inout ByteReader) throws(DecodeError) {
         var replicas: Int?
         var nextReplicas: Int?
         switch versionByte {
@@ -89,11 +113,13 @@ extension RingState {
         let version = try buffer.readVarint()
         guard version <= Self.versionMax, version > 0 || replicas == nil else { throw .invalid(field: "ring version") }
         let base = try Self.members(decoding: &buffer)
-        switch try buffer.readFixed(as: UInt8.self) {
-        case 0 where nextReplicas == replicas:
-            self.init(version: version, base: base, next: nil, replicas: replicas)
+        let change = Change(rawValue: try buffer.readFixed())
+        switch change {
+        case .stable where nextReplicas == replicas:
+            self.init(version: version, base: base, next: nil, replicas: replicas, clusterID: clusterID)
             return
-        case 1: break
+        case .proposed: break
+        case .cancelable where clusterID != nil, .withCancellation where clusterID != nil: break
         default: throw .invalid(field: "ring change")
         }
         let next = try Self.members(decoding: &buffer)
@@ -106,8 +132,32 @@ extension RingState {
             if let last = marks.last, last.node >= node { throw .invalid(field: "ring mark order") }
             marks.append(RingMark(node: node, stage: stage))
         }
+        var cancellation: RingCancellation?
+        if change == .withCancellation {
+            cancellation = RingCancellation(
+                excused: try Self.nodes(decoding: &buffer), marks: try Self.nodes(decoding: &buffer))
+        }
         self.init(
-            version: version, base: base, next: next, marks: marks, replicas: replicas, nextReplicas: nextReplicas)
+            version: version, base: base, next: next, marks: marks, replicas: replicas, nextReplicas: nextReplicas,
+            clusterID: clusterID, isCancelable: change != .proposed, cancellation: cancellation)
+    }
+
+    private static func nodes(decoding buffer: inout ByteReader) throws(DecodeError) -> [NodeID] {
+        let count = try Self.count(decoding: &buffer, countMax: 2 * Ring.membersMax, elementBytesMin: Self.nodeBytes)
+        var nodes: [NodeID] = []
+        for _ in 0..<count {
+            let node = NodeID(rawValue: try buffer.readFixed(as: UInt64.self))
+            if let last = nodes.last, last >= node { throw .invalid(field: "ring cancellation order") }
+            nodes.append(node)
+        }
+        return nodes
+    }
+
+    /// This state as an ordinary change, for clients that do not support cancellation.
+    package var withoutCancellation: RingState {
+        RingState(
+            version: self.version, base: self.base, next: self.next, marks: self.marks, replicas: self.replicas,
+            nextReplicas: self.nextReplicas, clusterID: self.clusterID, nextClusterID: self.nextClusterID)
     }
 
     /// This state without N and the cluster ID, for nodes that support neither.

@@ -16,12 +16,35 @@ package enum RingRequest: Hashable, Sendable {
     case takePlace(NodeID, of: NodeID)
     /// Changes N to a value from 1 to 7. It is answered when the proposal is on disk. Since `FormatVersion.replicas`.
     case replicas(Int)
+    /// Puts a joining node on hold, or returns a leaving owner to `normal`. This request, `cancel` and `takeOver` exist
+    /// since `FormatVersion.ringCancellation`.
+    case withdraw(NodeID)
+    /// Cancels the change that starts from this version of the ring. It has no effect until the proposal is decided.
+    case cancel(version: UInt64)
+    /// Makes the first node, which must not own partitions, rebuild the data of the second, which must be dead. This
+    /// needs no ring change.
+    case takeOver(NodeID, of: NodeID)
+
+    /// The refusal to cancel a proposal of an older format.
+    package static let uncancelable =
+        "this ring change cannot be canceled, because it began before all nodes had adopted the data format of version "
+        + "0.25.0, for example while hold-format was on"
+
+    /// The oldest format that has this request.
+    package var format: FormatVersion {
+        switch self {
+        case .report, .join, .leave, .remove, .takePlace: .first
+        case .replicas: .replicas
+        case .withdraw, .cancel, .takeOver: .ringCancellation
+        }
+    }
 
     /// The node that must execute the request; nil if any node can.
     package var subject: NodeID? {
         switch self {
-        case .report, .remove, .replicas: nil
-        case .join(let node), .leave(let node, _), .takePlace(let node, _): node
+        case .report, .remove, .replicas, .cancel: nil
+        case .join(let node), .leave(let node, _), .takePlace(let node, _), .withdraw(let node), .takeOver(let node, _):
+            node
         }
     }
 }
@@ -46,6 +69,9 @@ package struct RingReport: Hashable, Sendable {
 
     /// Whether a ring change is in progress.
     package var isChanging: Bool { self.state.next != nil }
+    package var isCancelable: Bool { self.state.isCancelable }
+    package var isCanceling: Bool { self.state.isCanceling }
+    package var isChangingReplicas: Bool { self.state.nextReplicas != nil }
     /// Whether the cluster has formed. From then on, ownership changes only through staged ring changes.
     package var isFormed: Bool { self.state.version > 0 }
 
@@ -74,10 +100,32 @@ extension StatusReport {
     /// Like `replicasSetting`, for W.
     package static let writesSetting = "setting_writes"
 
-    /// The value of one of the three setting counters; nil if the node uses the default.
-    package func setting(_ name: String) -> Int? {
-        self.counters.first { $0.name == name }.map { Int(clamping: $0.value) }
+    /// The counter that holds the bytes per second that the node has fetched in the last 10 seconds.
+    package static let transferRate = "transfer_recent_bytes_per_second"
+    /// The counter that holds the seconds that the node's fetches still need at their recent pace. It is absent if they
+    /// have made no progress in the last 10 seconds.
+    package static let transferSecondsLeft = "transfer_seconds_left"
+    /// The counter that holds the disk space that the node lacks for its fetches. It is present only while they are
+    /// paused for that reason.
+    package static let transferBytesLacking = "transfer_bytes_lacking"
+    /// The counter of the comparisons that the rebuild of a lost disk still needs. It is absent at other times.
+    package static let rebuildComparisons = "rebuild_comparisons_left"
+    /// The counter that is 1 while `gyre can-stop --wait` runs for the node. It is absent at other times.
+    package static let stopping = "stopping"
+    /// The prefix of a counter whose name ends with the ID of a member that the node cannot send requests to.
+    package static let unreachablePrefix = "unreachable_"
+
+    /// The value of the counter `name`; nil if the report does not have it.
+    package func counter(_ name: String) -> UInt64? { self.counters.first { $0.name == name }?.value }
+
+    /// The free space on the node's disk; nil if the node does not report it.
+    package var room: DiskRoom? {
+        guard let free = self.counter(Self.diskFree), let size = self.counter(Self.diskSize) else { return nil }
+        return DiskRoom(freeBytes: free, sizeBytes: size)
     }
+
+    /// The value of one of the three setting counters; nil if the node uses the default.
+    package func setting(_ name: String) -> Int? { self.counter(name).map { Int(clamping: $0) } }
 }
 
 /// On the wire, by type:
@@ -88,6 +136,9 @@ extension StatusReport {
 /// - 4 remove: node, flag forced
 /// - 5 replace (`takePlace`): node, old node
 /// - 6 replicas (from version 13 on): u8 N
+/// - 7 withdraw (from version 28 on): node
+/// - 8 cancel (from version 28 on): u64 ring version
+/// - 9 take over (from version 28 on): node, old node
 extension RingRequest {
     private enum Kind {
         // On the wire; never renumber.
@@ -97,6 +148,9 @@ extension RingRequest {
         static let remove: UInt8 = 4
         static let takePlace: UInt8 = 5
         static let replicas: UInt8 = 6
+        static let withdraw: UInt8 = 7
+        static let cancel: UInt8 = 8
+        static let takeOver: UInt8 = 9
     }
 
     /// Appends the kind, followed by the fields listed above.
@@ -121,6 +175,16 @@ extension RingRequest {
         case .replicas(let count):
             buffer.writeInteger(Kind.replicas)
             buffer.writeInteger(UInt8(clamping: count))
+        case .withdraw(let node):
+            buffer.writeInteger(Kind.withdraw)
+            buffer.writeInteger(node.rawValue)
+        case .cancel(let version):
+            buffer.writeInteger(Kind.cancel)
+            buffer.writeInteger(version)
+        case .takeOver(let node, let old):
+            buffer.writeInteger(Kind.takeOver)
+            buffer.writeInteger(node.rawValue)
+            buffer.writeInteger(old.rawValue)
         }
     }
 
@@ -143,6 +207,9 @@ extension RingRequest {
         case Kind.remove: self = .remove(try node(), isForced: try flag())
         case Kind.takePlace: self = .takePlace(try node(), of: try node())
         case Kind.replicas: self = .replicas(try buffer.readReplicas())
+        case Kind.withdraw: self = .withdraw(try node())
+        case Kind.cancel: self = .cancel(version: try buffer.readFixed())
+        case Kind.takeOver: self = .takeOver(try node(), of: try node())
         default: throw .invalid(field: "ring request")
         }
     }

@@ -180,6 +180,7 @@ package enum MetricCatalogue {
         gauge(
             "members", "nodes", by: "state",
             "Cluster members by state (joining, normal, leaving, down, removed), as seen by this node."),
+        gauge("stopping", "nodes", "1 while 'gyre can-stop --wait' runs for this node, otherwise 0."),
         gauge("ring_epoch", "changes", "Number of ring changes that this node has seen."),
     ]
 

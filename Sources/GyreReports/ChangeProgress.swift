@@ -6,6 +6,10 @@ package import GyreMessages
 /// The progress of a ring change, as one line of text.
 package struct ChangeProgress: Sendable {
     package let line: String
+    /// What keeps the change from continuing, with the remedies.
+    package let obstacles: [String]
+    /// Whether any node has recently fetched data. A large partition can take long without changing `line`.
+    package let isFetching: Bool
 
     /// Derives the progress from the status of all nodes and the ring report of one node.
     package init(_ status: ClusterStatus, _ ring: RingReport) {
@@ -19,17 +23,27 @@ package struct ChangeProgress: Sendable {
                 ? record.state == .leaving || record.state == .removed
                 : record.state == .joining && !record.isHeld && record.liveness != .dead
         }
+        self.obstacles = PausedFetches(status, ring).problems
+        self.isFetching = status.reports.contains { $0.counter(StatusReport.transferRate) ?? 0 > 0 }
+        let comparisons = status.reports.compactMap { $0.counter(StatusReport.rebuildComparisons) }.reduce(0, &+)
+        let dead = members.filter { owners.contains($0.node) && $0.state != .removed && $0.liveness == .dead }
         if !ring.isFormed {
             self.line = "the cluster is still forming"
         } else if ring.isChanging {
             let late = ring.waitsFor.map { node in members.first { $0.node == node }?.name ?? node.description }
+            let activity = left > 0 ? "\(countText(left, "partition transfer")) left" : "the ring is changing"
             self.line =
-                (left > 0 ? "\(countText(left, "partition transfer")) left" : "the ring is changing")
+                (ring.isCanceling ? "the ring change is being canceled" : activity)
                 + (late.isEmpty ? "" : ", waiting for \(late.joined(separator: ", "))")
         } else if status.isRingChanging {
             self.line = "the ring is changing"
+        } else if comparisons > 0 {
+            self.line =
+                "\(countText(comparisons, "comparison")) left to rebuild the data"
+                + (dead.isEmpty
+                    ? ""
+                    : ", which cannot finish until \(names(dead)) \(dead.count == 1 ? "is" : "are") back, replaced or removed")
         } else if isRequested {
-            let dead = members.filter { owners.contains($0.node) && $0.state != .removed && $0.liveness == .dead }
             self.line = "the change has not started yet" + (dead.isEmpty ? "" : ", waiting for \(names(dead))")
         } else if left > 0 {
             self.line = "\(countText(left, "partition")) to hand over"

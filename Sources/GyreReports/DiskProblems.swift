@@ -58,11 +58,7 @@ extension StatusSummary {
 
 extension StatusSummary.Row {
     /// The free space on the node's disk, or nil if the node does not report it.
-    package var room: DiskRoom? {
-        func value(_ name: String) -> UInt64? { self.report?.counters.first { $0.name == name }?.value }
-        guard let free = value(StatusReport.diskFree), let size = value(StatusReport.diskSize) else { return nil }
-        return DiskRoom(freeBytes: free, sizeBytes: size)
-    }
+    package var room: DiskRoom? { self.report?.room }
 }
 
 extension DamageReport {

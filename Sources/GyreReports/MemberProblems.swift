@@ -45,7 +45,7 @@ struct MemberProblems {
             if self.rows.contains(where: { $0.state == "down" && self.successor(of: $0)?.node == row.record.node }) {
                 return nil
             }
-            let late = self.rows.filter { $0.isLost && $0.record.state.ownsRanges }.map(\.record.name)
+            let late = self.rows.filter(self.isLostOwner).map(\.record.name)
             return late.isEmpty
                 ? "\(name) is joining" : "\(name) is joining and is waiting for \(late.joined(separator: ", "))"
         default:
@@ -69,6 +69,15 @@ struct MemberProblems {
 
     private func down(_ row: StatusSummary.Row) -> String {
         let (name, argument) = (row.record.name, self.argument(for: row.record))
+        let othersDown = self.rows.filter { $0.record.node != row.record.node && self.isLostOwner($0) }
+        if let new = self.rows.first(where: { $0.record.replaces == row.record.node && !$0.isLost }) {
+            let data = new.record.name == name ? "its data" : "the data of \(name)"
+            let names = othersDown.map(\.record.name).joined(separator: ", ")
+            return "\(new.record.name) is rebuilding \(data)"
+                + (names.isEmpty
+                    ? ""
+                    : ", and cannot finish until \(names) \(othersDown.count == 1 ? "is" : "are") back, replaced or removed")
+        }
         if let successor = self.successor(of: row) {
             guard self.rows.count(where: { $0.isLost && $0.record.state.ownsRanges }) < self.replicas else {
                 return
@@ -90,7 +99,16 @@ struct MemberProblems {
                 && (other.record.state == .normal || other.state == "joining" && !other.record.isHeld)
         }
         let first = left < self.replicas ? "start another node and then " : ""
-        return "\(node) is down: start it, or if it is permanently lost, \(first)run 'gyre remove \(argument)'"
+        let removal = "\(first)run 'gyre remove \(argument)'"
+        guard !othersDown.isEmpty else { return "\(node) is down: start it, or if it is permanently lost, \(removal)" }
+        return "\(node) is down: start it, or if it is permanently lost, start a new node with --hold and run "
+            + "'gyre replace \(argument) --with NEW', which copies its data even while another node is down. "
+            + "Otherwise, \(removal)"
+    }
+
+    /// Whether the member of `row` owns partitions, is down, and has not been replaced.
+    private func isLostOwner(_ row: StatusSummary.Row) -> Bool {
+        row.isLost && row.record.state.ownsRanges && !self.rows.contains { $0.record.replaces == row.record.node }
     }
 
     /// Reports running nodes that share a name.

@@ -88,6 +88,8 @@ package struct StatusSummary: Sendable {
     package let regions: RegionSummary
     /// Which buckets are strict.
     package let strictness: StrictnessSummary
+    /// Advice that does not make the cluster unhealthy, one sentence each.
+    package let notes: [String]
     /// The security note about nodes that are open to the network, or nil if there are none.
     package let openness: String?
 
@@ -101,6 +103,7 @@ package struct StatusSummary: Sendable {
         self.backups = backups
         self.regions = regions
         self.strictness = StrictnessSummary(status)
+        self.notes = [self.strictness.note, UnevenShares(status).text].compactMap { $0 }
         let reach = Reachability(status, links: links)
         let first = status.reports.first
         self.first = first
@@ -156,7 +159,9 @@ package struct StatusSummary: Sendable {
             let argument = MemberProblems(rows, replicas: 0).argument(for: row.record)
             return "\(row.record.name) responds: start it, or run 'gyre remove \(argument)'"
         }
-        return late.isEmpty ? ["the ring is changing"] : late.map { "the ring cannot change until \($0)" }
+        let problems = late.map { "the ring cannot change until \($0)" } + PausedFetches(status, change).problems
+        guard problems.isEmpty else { return problems }
+        return [change.isCanceling ? "the ring change is being canceled" : "the ring is changing"]
     }
 
     private static func problems(_ rows: [Row], _ status: ClusterStatus, _ damage: [NodeID: DamageReport]) -> [String] {
@@ -227,7 +232,7 @@ package struct StatusSummary: Sendable {
             ("stale_settings", self.staleSettings.map { .text($0) } ?? .null),
             ("open", self.openness.map { .text($0) } ?? .null),
             ("transactions", self.transactions.map(JSONText.text) ?? JSONText.null),
-            ("strict", .object(self.strictness.fields)), ("notes", JSONText(notes: self.strictness.note)),
+            ("strict", .object(self.strictness.fields)), ("notes", .list(self.notes.map(JSONText.text))),
             ("backups", self.backups.json),
         ]
         return .object(fields + self.rebuild.fields + self.regions.fields)

@@ -4,16 +4,21 @@ package import GyreMessages
 package struct Transfer: Sendable {
     /// The number of partitions that the node still has to receive or hand over.
     package let partitionsLeft: UInt64
-    /// The average rate at which the node has fetched data since the change began.
+    /// The rate at which the node has fetched data in the last 10 seconds.
     package let bytesPerSecond: UInt64
-    /// The estimated time left at the rate so far. Nil if there is nothing to fetch, or if no partition has arrived
-    /// yet.
+    /// The estimated time left at that pace. Nil if there is nothing to fetch, or no partition has arrived in that time.
     package let estimateSeconds: UInt64?
 
     package init(_ report: StatusReport) {
-        func figure(_ name: String) -> UInt64 { report.counters.first { $0.name == name }?.value ?? 0 }
+        func figure(_ name: String) -> UInt64 { report.counter(name) ?? 0 }
         let missing = figure("transfer_partitions_missing")
         self.partitionsLeft = missing + figure("transfer_partitions_foreign")
+        if let rate = report.counter(StatusReport.transferRate) {
+            self.bytesPerSecond = rate
+            self.estimateSeconds = report.counter(StatusReport.transferSecondsLeft)
+            return
+        }
+        // Older versions report only their totals since the change began.
         let elapsed = figure("transfer_milliseconds")
         self.bytesPerSecond = elapsed == 0 || missing == 0 ? 0 : figure("transfer_bytes") * 1_000 / elapsed
         let done = figure("transfer_partitions_gained") - min(missing, figure("transfer_partitions_gained"))

@@ -94,6 +94,13 @@ package struct Ring: Sendable, Equatable {
     package func share(of node: NodeID) -> RingShare {
         RingShare(owned: self.flat.count { $0 == node }, total: self.flat.count)
     }
+
+    /// Whether `node` owns more here than in `base`. The replacement of a dead node is compared with that node.
+    package func enlargesShare(of node: NodeID, from base: Ring, isDead: (NodeID) -> Bool) -> Bool {
+        let place = self.members.first { $0.node == node }?.place
+        let predecessor = base.members.first { $0.place == place && isDead($0.node) }?.node
+        return self.share(of: node).owned > base.share(of: predecessor ?? node).owned
+    }
 }
 
 /// A node's share of the ring. It is a ratio of integers, which keeps floating point out of the core.

@@ -63,6 +63,12 @@ package struct RingOptions: Hashable, Sendable {
 
     /// The effective R or W for N = `replicas`: `setting` capped at N, or a majority if there is no setting.
     package static func quorumSize(setting: Int?, replicas: Int) -> Int { min(setting ?? replicas / 2 + 1, replicas) }
+
+    /// Whether a node that reaches this many owners may take over from a dead one. It needs a majority, or the other
+    /// one of two, so that it is not merely on the small side of a network partition.
+    package static func allowsTakeover(reachable: Int, of owners: Int) -> Bool {
+        reachable * 2 > owners || reachable == 1 && owners == 2
+    }
 }
 
 /// An invalid ring configuration. The payload has the rejected value and its limit.

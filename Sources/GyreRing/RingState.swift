@@ -52,6 +52,11 @@ package struct RingState: Hashable, Sendable {
     package private(set) var clusterID: ClusterID?
     /// The proposed cluster ID. It takes effect with `next`, and is set only if the cluster has no ID yet.
     package private(set) var nextClusterID: ClusterID?
+    /// Whether the proposal can be canceled. This is part of the proposal, so that all nodes apply the same rules to
+    /// it. It is false until the cluster has an ID, and in the proposals of older versions.
+    package private(set) var isCancelable: Bool
+    /// The request to end the change with `base`. Only a cancelable proposal can have one.
+    package private(set) var cancellation: RingCancellation?
 
     /// Creates the state of a cluster that is still forming.
     package init() { self.init(version: 0, base: [], next: nil, marks: []) }
@@ -59,8 +64,11 @@ package struct RingState: Hashable, Sendable {
     /// Sorts the lists. If `next` is nil, the other arguments that describe a change are ignored.
     package init(
         version: UInt64, base: [RingMember], next: [RingMember]?, marks: [RingMark] = [], replicas: Int? = nil,
-        nextReplicas: Int? = nil, clusterID: ClusterID? = nil, nextClusterID: ClusterID? = nil
+        nextReplicas: Int? = nil, clusterID: ClusterID? = nil, nextClusterID: ClusterID? = nil,
+        isCancelable: Bool = false, cancellation: RingCancellation? = nil
     ) {
+        self.isCancelable = isCancelable && next != nil && clusterID != nil
+        self.cancellation = self.isCancelable ? cancellation : nil
         self.clusterID = clusterID
         self.nextClusterID = next == nil || clusterID != nil ? nil : nextClusterID
         self.replicas = replicas
@@ -76,18 +84,19 @@ package struct RingState: Hashable, Sendable {
     }
 
     /// The nodes that must report their progress: the owners of both rings, sorted and without duplicates.
-    package var participants: [NodeID] {
-        var nodes = self.base.map(\.node)
-        for member in self.next ?? [] where !nodes.contains(member.node) { nodes.append(member.node) }
-        return nodes.sorted()
-    }
+    package var participants: [NodeID] { Set((self.base + (self.next ?? [])).map(\.node)).sorted() }
 
     /// The stage that `node` has reported, or nil if it has reported none.
     package func stage(of node: NodeID) -> RingStage? { self.marks.first { $0.node == node }?.stage }
 
     /// Whether both states have the same proposal, or neither has one.
-    package func hasProposal(of other: RingState) -> Bool {
-        self.next == other.next && self.nextReplicas == other.nextReplicas && self.nextClusterID == other.nextClusterID
+    package func hasProposal(of other: RingState) -> Bool { self.proposal == other.proposal }
+
+    /// Whether the change has a cancellation that did not come too late. Once a node that is not excused has moved, the
+    /// change continues, because that node never acknowledges the cancellation.
+    package var isCanceling: Bool {
+        guard let cancellation = self.cancellation else { return false }
+        return !self.marks.contains { $0.stage == .moved && !cancellation.excused.contains($0.node) }
     }
 
     /// The committed cluster ID, or else the proposed cluster ID.
@@ -112,11 +121,13 @@ package struct RingState: Hashable, Sendable {
 
     /// Proposes the owners of the next version, unless a proposal already exists. `replicas` is ignored unless the
     /// state records its current N. `clusterID` is ignored if the cluster has an ID.
-    package mutating func propose(_ owners: [RingMember], replicas: Int? = nil, clusterID: ClusterID? = nil) {
+    package mutating func propose(
+        _ owners: [RingMember], replicas: Int? = nil, clusterID: ClusterID? = nil, isCancelable: Bool = false
+    ) {
         guard self.next == nil, self.version < Self.versionMax else { return }
         self = RingState(
             version: self.version, base: self.base, next: owners, replicas: self.replicas, nextReplicas: replicas,
-            clusterID: self.clusterID, nextClusterID: clusterID)
+            clusterID: self.clusterID, nextClusterID: clusterID, isCancelable: isCancelable)
     }
 
     /// Records that `node` has reached `stage`. A stage never decreases. Does nothing if no change is in progress.
@@ -138,12 +149,31 @@ package struct RingState: Hashable, Sendable {
             clusterID: self.anyClusterID)
     }
 
+    /// Applies a move of `node` that `RingProgress` has allowed.
+    package mutating func apply(_ move: RingMove, by node: NodeID) {
+        switch move {
+        case .mark(let stage): self.mark(node, stage)
+        case .commit: self.commit()
+        case .cancel(let excused): self.add(RingCancellation(excused: excused + (self.cancellation?.excused ?? [])))
+        case .markCanceled: self.add(self.cancellation.map { RingCancellation(excused: $0.excused, marks: [node]) })
+        case .revert:
+            self = RingState(
+                version: self.version + 1, base: self.base, next: nil, replicas: self.replicas,
+                clusterID: self.clusterID)
+        }
+    }
+
+    private mutating func add(_ cancellation: RingCancellation?) {
+        guard self.isCancelable, let cancellation else { return }
+        self.cancellation = self.cancellation?.merged(with: cancellation) ?? cancellation
+    }
+
     // MARK: - Merging
 
     /// Merges another node's state into this one.
     ///
     /// - The state with the higher version replaces the other.
-    /// - If both have the same version and proposal, their marks are combined.
+    /// - If both have the same version and proposal, their marks and cancellations are combined.
     /// - Of two different proposals, a decided one wins, because every participant has accepted it.
     /// - If neither is decided, no node can act on either. They are replaced by their union, with the larger N and the
     ///   larger cluster ID, and the marks start again.
@@ -153,7 +183,7 @@ package struct RingState: Hashable, Sendable {
     /// States with different committed IDs are never merged. A state that records N is never merged with one that does
     /// not. Only the node with the second state knows its N, so it must call `keep` first.
     ///
-    /// - Parameter isDecided: whether every participant has reached at least `knows` for the proposal of a state.
+    /// - Parameter isDecided: `RingProgress.isDecided` for the proposal of a state.
     package mutating func merge(_ other: RingState, isDecided: (RingState) -> Bool) {
         if let mine = self.clusterID, mine != other.anyClusterID { return }
         if self.version > 0, (self.replicas == nil) != (other.replicas == nil) { return }
@@ -172,17 +202,20 @@ package struct RingState: Hashable, Sendable {
         }
         if mine == theirs {
             for mark in other.marks { self.mark(mark.node, mark.stage) }
+            self.add(other.cancellation)
         } else if isDecided(other) {
             if !isDecided(self) || Self.yields(mine, to: theirs) { self = other }
         } else if !isDecided(self) {
             let union = Layout(
                 owners: Self.union(mine.owners, theirs.owners),
                 replicas: [mine.replicas, theirs.replicas].compactMap { $0 }.max(),
-                clusterID: [mine.clusterID, theirs.clusterID].compactMap { $0 }.max())
+                clusterID: [mine.clusterID, theirs.clusterID].compactMap { $0 }.max(),
+                isCancelable: mine.isCancelable || theirs.isCancelable)
             if union == theirs { self.marks = other.marks } else if union != mine { self.marks = [] }
             self.next = union.owners
             self.nextReplicas = union.replicas
             self.nextClusterID = union.clusterID
+            self.isCancelable = union.isCancelable
         }
     }
 
@@ -190,12 +223,16 @@ package struct RingState: Hashable, Sendable {
         let owners: [RingMember]
         let replicas: Int?
         let clusterID: ClusterID?
+        var isCancelable = false
     }
 
     private var committed: Layout { Layout(owners: self.base, replicas: self.replicas, clusterID: self.clusterID) }
 
     private var proposal: Layout? {
-        self.next.map { Layout(owners: $0, replicas: self.nextReplicas, clusterID: self.nextClusterID) }
+        self.next.map {
+            Layout(
+                owners: $0, replicas: self.nextReplicas, clusterID: self.nextClusterID, isCancelable: self.isCancelable)
+        }
     }
 
     /// The members of both lists. If a node is in both, the entry that is greater by `isBelow` is kept.
@@ -219,6 +256,7 @@ package struct RingState: Hashable, Sendable {
         if a.owners.count != b.owners.count { return a.owners.count < b.owners.count }
         for (mine, theirs) in zip(a.owners, b.owners) where mine != theirs { return mine.isBelow(theirs) }
         if a.replicas != b.replicas { return (a.replicas ?? 0) < (b.replicas ?? 0) }
+        if a.isCancelable != b.isCancelable { return b.isCancelable }
         return (a.clusterID?.rawValue ?? 0) < (b.clusterID?.rawValue ?? 0)
     }
 }

@@ -208,6 +208,22 @@ package final class GyreServer: Sendable {
         }
     }
 
+    /// Whether the node has been removed, or is leaving and has handed over everything.
+    package var isLeaving: Bool {
+        get async {
+            let shell = self.shell
+            return (try? await self.loop.submit { shell.value?.node.isDeparting ?? false }.get()) ?? false
+        }
+    }
+
+    /// Answers a probe of `/readyz?replica`. Returns why the node does not count as a replica, or nil if it does.
+    package func probeReplica() async -> String? {
+        let shell = self.shell
+        do { return try await self.loop.submit { shell.value.map { $0.probeReplica() } ?? "draining" }.get() } catch {
+            return "draining"
+        }
+    }
+
     /// The fault for which the node directs its clients to other nodes; nil if it does not.
     package var sheddingFault: HealthFault? {
         get async {

@@ -6,8 +6,9 @@ import GyreNode
 
 /// The shell's part of the status report.
 extension NodeShell {
-    /// Adds the shell's counters to the node's status report.
+    /// Adds the shell's counters to the node's status report. A relayed report already has those of its own node.
     func completed(_ report: StatusReport) -> StatusReport {
+        guard report.me == self.identity.node else { return report }
         var report = report
         report.counters.append(contentsOf: self.counters.named)
         report.counters.append(StatusReport.Counter(name: "connections", value: UInt64(self.connections.count)))
@@ -24,6 +25,7 @@ extension NodeShell {
         if self.foundingWait.isWaiting {
             report.counters.append(StatusReport.Counter(name: FoundingQuestion.counter, value: 1))
         }
+        if self.isAboutToStop { report.counters.append(StatusReport.Counter(name: StatusReport.stopping, value: 1)) }
         let isRecent = self.twinAt.map { self.now.instant.since($0) < .seconds(60) } ?? false
         report.counters.append(StatusReport.Counter(name: StatusReport.identityInUse, value: isRecent ? 1 : 0))
         let since = self.presence.since(at: self.now.wall)

@@ -41,6 +41,7 @@ extension NodeShell {
     /// is closed without a reply.
     func dismissRedisClients() -> Bool {
         guard let since = self.departingSince else {
+            if self.isLeavingUnnoticed { return false }
             self.departingSince = self.now.instant
             self.finishRedisClients()
             return false

@@ -104,6 +104,7 @@ final class NodeShell {
     var stop: StopState?
     /// When the node began to close Redis connections because it is leaving its cluster.
     var departingSince: Instant?
+    var orchestration = Orchestration()
     /// The health that was logged last.
     var loggedHealth: NodeHealth?
     private var metrics = ServerMetrics()

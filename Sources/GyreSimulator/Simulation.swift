@@ -24,6 +24,7 @@ package enum Simulation {
         _ options: SimulationOptions, trace: @escaping (String) -> Void = { _ in }
     ) -> SimulationResult {
         if options.faults.contains(.addresses) { return IdentityWorld.run(options) }
+        if options.faults.contains(.marks) { return MarkWorld.run(options) }
         if options.regions > 1 { return RegionRun.run(options) }
         let world =
             switch options.workload {
@@ -50,7 +51,8 @@ package enum Simulation {
         return SimulationResult(
             seed: options.seed, traceHash: world.hash, events: world.events,
             virtualSeconds: Int(world.queue.now.nanoseconds / 1_000_000_000), plan: world.plan.summary,
-            violation: violation, marks: world.marks, steps: world.steps, stepsCrashed: world.stepsCrashed)
+            violation: violation, marks: world.marks, steps: world.steps, stepsCrashed: world.stepsCrashed,
+            stepsCanceled: world.cancellations.steps)
     }
 }
 

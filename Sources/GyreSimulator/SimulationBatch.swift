@@ -19,6 +19,8 @@ package struct SimulationBatch: Sendable {
     package private(set) var steps: [RingStep: UInt64] = [:]
     /// The number of runs in which a node crashed at each ring change step.
     package private(set) var stepsCrashed: [RingStep: UInt64] = [:]
+    /// The ring change steps at which an operator canceled in any run.
+    private var stepsCanceled: Set<RingStep> = []
 
     package init() {}
 
@@ -35,6 +37,7 @@ package struct SimulationBatch: Sendable {
         for (mark, count) in result.marks { self.marks[mark, default: 0] += count }
         for (step, count) in result.steps { self.steps[step, default: 0] += count }
         for step in result.stepsCrashed { self.stepsCrashed[step, default: 0] += 1 }
+        self.stepsCanceled.formUnion(result.stepsCanceled)
     }
 
     /// Adds another batch.
@@ -46,6 +49,7 @@ package struct SimulationBatch: Sendable {
         for (mark, count) in other.marks { self.marks[mark, default: 0] += count }
         for (step, count) in other.steps { self.steps[step, default: 0] += count }
         for (step, count) in other.stepsCrashed { self.stepsCrashed[step, default: 0] += count }
+        self.stepsCanceled.formUnion(other.stepsCanceled)
     }
 
     /// The ring change steps that no run reached.
@@ -54,12 +58,17 @@ package struct SimulationBatch: Sendable {
     package var uncrashedSteps: [String] {
         RingStep.allCases.filter { self.stepsCrashed[$0] == nil }.map(\.rawValue)
     }
+    /// The ring change steps at which no operator canceled.
+    package var uncanceledSteps: [String] {
+        RingStep.allCases.filter { !self.stepsCanceled.contains($0) }.map(\.rawValue)
+    }
 
     /// The coverage marks that no run reached, sorted by name. They are gaps in the test coverage.
     package func unmetMarks(of options: SimulationOptions) -> [CoverageMark] {
         let special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys + CoverageMark.ofBackups
         var expected = CoverageMark.allCases.filter { !special.contains($0) }
         if options.faults.contains(.addresses) { expected = CoverageMark.ofAddresses }
+        if options.faults.contains(.marks) { expected = [.changeCanceled, .canceledTooLate, .canceledByLoss] }
         if options.workload == .strict { expected = CoverageMark.ofStrictKeys }
         if options.workload == .backup { expected = CoverageMark.ofBackups }
         return expected.filter { self.marks[$0] == nil }.sorted()

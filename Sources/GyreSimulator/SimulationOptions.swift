@@ -38,9 +38,12 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     /// Two clusters are founded, wiped and upgraded, and their nodes swap addresses. These runs use `IdentityWorld`,
     /// and choose their other faults themselves.
     case addresses
+    /// The nodes of one ring change learn each other's marks in any order, while the change is canceled and nodes are
+    /// removed or lose their disks. These runs use `MarkWorld`.
+    case marks
 
     /// The families that every workload can combine in one run. `--faults all` names these.
-    package static let ofOneCluster = Self.allCases.filter { $0 != .addresses && $0 != .pause }
+    package static let ofOneCluster = Self.allCases.filter { ![.addresses, .marks, .pause].contains($0) }
 
     /// The link and machine faults that do not change the cluster's configuration, in a fixed order.
     package static let ofMachines: [FaultClass] = [.network, .crash, .power, .clock, .disk]
@@ -262,6 +265,16 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case replicasUnited
     /// A node was started with a different N than its cluster has.
     case staleReplicas
+    /// A node took over from a dead one without a ring change.
+    case tookOver
+    /// A ring change ended with its old owners.
+    case changeCanceled
+    /// A change of N ended with the old N.
+    case replicasCanceled
+    /// A ring change was committed although it had a cancellation.
+    case canceledTooLate
+    /// A ring change was canceled because a participant was removed or had lost its disk.
+    case canceledByLoss
     /// A node crashed at a step of a ring change.
     case crashedInChange
     /// A node removed an object that it no longer owned.
@@ -395,4 +408,6 @@ package struct SimulationResult: Sendable {
     package let steps: [RingStep: UInt64]
     /// The ring change steps at which a node crashed.
     package let stepsCrashed: [RingStep]
+    /// The ring change steps at which an operator canceled.
+    package var stepsCanceled: [RingStep] = []
 }

@@ -13,6 +13,8 @@ struct SimulationPlan: Sendable {
     var spareCount = 0
     /// The ring change steps at which a node may crash, once per step.
     var armedSteps: [RingStep] = []
+    /// The ring change steps at which an operator cancels, once per step.
+    var cancelingSteps: [RingStep] = []
     /// Whether the only disturbances are planned ring changes. Every client request must then be answered.
     var isGentle = false
     /// The delays before owners propose a ring change. No guarantee may depend on their values.
@@ -362,7 +364,7 @@ struct SimulationPlan: Sendable {
             + (self.replicaChoices.isEmpty
                 ? "" : " replicas=\(self.replicaChoices.map(String.init).joined(separator: ","))")
             + (self.hasDefaultQuorum ? " majorities" : "")
-            + (self.isGentle ? " gentle" : "")
+            + (self.isGentle ? " gentle" : "") + (self.cancelingSteps.isEmpty ? "" : " cancels")
             + (self.keepsOrder ? " order" : "") + (self.replacesConnections ? " readdressed" : "")
             + (self.absenceMost > 5_000 ? " away" : "")
             + (self.startSpread > .seconds(1) ? " slowstart" : "") + (self.opensEarly ? " early" : "")

@@ -74,7 +74,8 @@ struct Gyre: AsyncParsableCommand {
                 name: "Cluster",
                 subcommands: [
                     JoinCommand.self, LeaveCommand.self, RemoveCommand.self, ReplaceCommand.self, ReplicasCommand.self,
-                    PlanCommand.self, CommitCommand.self, RepairCommand.self, RegionCommand.self,
+                    PlanCommand.self, CommitCommand.self, CancelCommand.self, CanStopCommand.self, RepairCommand.self,
+                    RegionCommand.self,
                     StrictRedisCommand.self,
                 ]),
             CommandGroup(

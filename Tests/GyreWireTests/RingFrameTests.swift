@@ -36,7 +36,8 @@ import Testing
     @Test(arguments: [
         RingRequest.report, .join(RingFrames.node(3)), .leave(RingFrames.node(3), isForced: true),
         .remove(RingFrames.node(4), isForced: false), .takePlace(RingFrames.node(5), of: RingFrames.node(6)),
-        .replicas(7),
+        .replicas(7), .withdraw(RingFrames.node(3)), .cancel(version: 1 << 40),
+        .takeOver(RingFrames.node(5), of: RingFrames.node(6)),
     ])
     func carryRequestsAndReports(_ request: RingRequest) throws {
         let asked = PeerMessage.forward(tag: 1, timeoutMilliseconds: 2, .admin(.ring(request)))
@@ -61,6 +62,28 @@ import Testing
                 + "0000000000000009" + "0000000000000001" + "01" + "00"
                 + "0000000000000002" + "0000000000000002" + "01" + "00" + "02"
                 + "0000000000000001" + "01" + "0000000000000002" + "02")
+    }
+
+    @Test func aCancellationFollowsTheMarksAndIsHiddenFromOlderPrograms() throws {
+        func number(_ last: UInt8) -> [UInt8] { [0, 0, 0, 0, 0, 0, 0, last] }
+        var state = RingState(
+            version: 7, base: [RingMember(node: Self.node(1))], next: nil, clusterID: ClusterID(rawValue: 5))
+        state.propose([RingMember(node: Self.node(2))], isCancelable: true)
+        state.mark(Self.node(1), .knows)
+        let head = [[3], number(5), [1, 7, 1], number(1), number(1), [1, 0]].flatMap { $0 }
+        let change = [[1], number(2), number(2), [1, 0, 1], number(1), [1]].flatMap { $0 }
+        #expect(state.document == ByteBuffer(bytes: head + [2] + change))
+        state.apply(.cancel(excusing: [Self.node(2)]), by: Self.node(1))
+        state.apply(.markCanceled, by: Self.node(1))
+        #expect(
+            state.document == ByteBuffer(bytes: [head, [3], change, [1], number(2), [1], number(1)].flatMap { $0 }))
+
+        let message = PeerMessage.ring(.state(state, wantsRest: false))
+        #expect(try self.back(message) == message)
+        #expect(message.downgraded(to: .gaps) == nil)
+        guard case .ring(let report) = ClientResponse.ring(RingReport(state: state, waitsFor: [])).downgraded(to: .gaps)
+        else { throw CancellationError() }
+        #expect(report.state.document == ByteBuffer(bytes: head + [1] + change))
     }
 
     @Test func haveNInFrontOnceItIsChanged() throws {

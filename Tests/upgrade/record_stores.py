@@ -221,6 +221,19 @@ def format26(cluster):
     pack([node], "format26")
 
 
+def format27(cluster):
+    """0.24.0: three strict nodes with values of every type, killed while n3 is leaving. n2 was paused, so it lacks the proposal."""
+    nodes = three_nodes(cluster)
+    wait_for_ballots(nodes[0])
+    write_every_type(nodes[0].client())
+    nodes.wait_until_healthy()
+    nodes[1].pause()
+    nodes[0].gyre("leave", "n3", "--force", admin=True)
+    until(lambda: any(node["counters"] and node["counters"]["ring_changing"] for node in nodes[0].json("status")["nodes"]), "it is proposed")
+    nodes.kill()
+    pack(nodes, "format27")
+
+
 def store(cluster):
     """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers."""
     nodes = three_nodes(cluster)
@@ -300,7 +313,7 @@ def pack(nodes, name):
 def main():
     writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
     single_nodes = {write.__name__: write for write in writers}
-    clusters = {write.__name__: write for write in (store, format21, format22, format25, format26)}
+    clusters = {write.__name__: write for write in (store, format21, format22, format25, format26, format27)}
     if len(sys.argv) != 3 or sys.argv[1] not in single_nodes | clusters:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

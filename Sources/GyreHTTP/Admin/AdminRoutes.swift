@@ -46,7 +46,7 @@ struct AdminRoutes: Sendable {
         case .page: return StatusPage.answer
         case .ping: return Answer(.ok, "text/plain", "OK")
         case .healthz: return Answer(.ok, "text/plain", "ok\n")
-        case .readyz: return await self.ready
+        case .readyz: return await self.readiness(asReplica: query.bytes("replica") != nil)
         case .stats:
             let count = try query.integer("seconds", in: 1...StatsSnapshot.samplesMax) ?? 1
             return Answer(json: StatsDocument.text(self.board.samples, last: count, of: self.server.node))
@@ -159,21 +159,24 @@ struct AdminRoutes: Sendable {
 
     // MARK: - Health and metrics
 
-    /// `/readyz`: tells a load balancer whether this node can serve requests.
-    private var ready: Answer {
-        get async {
-            if self.server.isStopping { return Answer(.serviceUnavailable, "text/plain", "draining\n") }
-            if let fault = await self.server.sheddingFault {
-                return Answer(.serviceUnavailable, "text/plain", "degraded (\(fault.rawValue)): \(fault.symptom)\n")
-            }
-            guard await self.server.servesClients else {
-                return Answer(.serviceUnavailable, "text/plain", "not a member yet\n")
-            }
-            if let region = await self.server.regionAwaitedForReadiness {
-                return Answer(.serviceUnavailable, "text/plain", "waiting for the first fill from region \(region)\n")
-            }
-            return Answer(.ok, "text/plain", "ready\n")
+    /// `/readyz`: tells a load balancer whether this node can serve requests. With `asReplica`, the node must also
+    /// count as a replica, so that a disruption budget does not let another one stop.
+    private func readiness(asReplica: Bool) async -> Answer {
+        if self.server.isStopping { return Answer(.serviceUnavailable, "text/plain", "draining\n") }
+        if let fault = await self.server.sheddingFault {
+            return Answer(.serviceUnavailable, "text/plain", "degraded (\(fault.rawValue)): \(fault.symptom)\n")
         }
+        guard await self.server.servesClients else {
+            return Answer(
+                .serviceUnavailable, "text/plain", "\(await self.server.isLeaving ? "leaving" : "not a member yet")\n")
+        }
+        if let region = await self.server.regionAwaitedForReadiness {
+            return Answer(.serviceUnavailable, "text/plain", "waiting for the first fill from region \(region)\n")
+        }
+        if asReplica, let shortcoming = await self.server.probeReplica() {
+            return Answer(.serviceUnavailable, "text/plain", "\(shortcoming)\n")
+        }
+        return Answer(.ok, "text/plain", "ready\n")
     }
 
     private func metrics(for requester: Requester) async throws(Refusal) -> Answer {

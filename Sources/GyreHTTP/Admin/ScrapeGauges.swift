@@ -31,6 +31,7 @@ final class ScrapeGauges: Sendable {
                 default: break
                 }
             }
+            Self.set(&state, "gyre_stopping", Double(report.counter(StatusReport.stopping) ?? 0))
             Self.set(&state, "gyre_http_connections", Double(httpConnections))
             for word in ["joining", "normal", "leaving", "down", "removed"] {
                 let count = report.members.count { StatusSummary.word($0.record) == word }

@@ -48,9 +48,7 @@ extension AdminRequest {
         case .clear(let clear): .bucket([.write, .list], clear.bucket)
         // A partition has keys of all buckets.
         case .compare, .cut: .everywhere(.read)
-        case .repair, .repairCounts, .repairCancel, .ring(.join), .ring(.leave), .ring(.remove), .ring(.takePlace),
-            .ring(.replicas):
-            .everywhere(.admin)
+        case .repair, .repairCounts, .repairCancel, .ring: .everywhere(.admin)
         case .access(let request): request.accessNeed
         case .inquire(let inquiry) where inquiry.topic == .changes:
             (try? FeedRequest(fieldBytes: inquiry.body))?.bucket.map { .bucket(.list, $0.bytes) } ?? .everywhere(.list)

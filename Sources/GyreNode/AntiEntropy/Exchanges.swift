@@ -522,6 +522,16 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         }
     }
 
+    /// Ends the exchanges that fetch partitions for a ring change.
+    func abortFetches(_ host: inout Host) {
+        var found: [Int] = []
+        self.led.indices(into: &found) { $0.purpose.isRingChange }
+        for index in found {
+            let next = self.led[index].machine.onFailure(.noAnswer)
+            self.follow(index, next, &host)
+        }
+    }
+
     /// Ends all exchanges with `node`, which has become unreachable.
     func fail(with node: NodeID, _ host: inout Host) {
         var found: [Int] = []

@@ -15,6 +15,8 @@ protocol RepairHost: NodeContext, ~Copyable {
     var removedNodes: [NodeID] { get }
     /// Whether a ring change is changing N.
     var isChangingReplicas: Bool { get }
+    /// Whether the comparisons of a ring change must wait for disk space.
+    var isFetchPaused: Bool { get }
 
     func isTreeDamaged(_ partition: Int) -> Bool
     func isPeerRebuilding(_ node: NodeID) -> Bool
@@ -61,6 +63,9 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     /// Whether the rebuild has compared a partition with any owner.
     func hasBegunRebuilding(_ partition: Int) -> Bool { self.rebuild?.compared[partition] != nil }
+
+    /// The number of comparisons that the rebuild still needs; nil if there is no rebuild, or it is not planned yet.
+    var rebuildComparisonsLeft: Int? { self.rebuild?.waiting.values.reduce(0) { $0 + $1.count } }
 
     /// The progress of a plan; nil if it has ended or was never made.
     func counts(of purpose: ExchangePurpose) -> RepairCounts? { self.plans.first { $0.purpose == purpose }?.counts }
@@ -314,6 +319,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     private func beginPairs(of index: Int, _ host: inout Host) {
         guard host.now.instant >= self.plans[index].retryAt, !host.draining else { return }
         let purpose = self.plans[index].purpose
+        if purpose.isRingChange, host.isFetchPaused { return }
         let activeMax = purpose.isRingChange ? host.options.ringChange.fetchMax : host.options.exchange.repairMax
         while self.plans[index].active < activeMax, !host.mustYield,
             let pair = self.takePair(of: index, &host)

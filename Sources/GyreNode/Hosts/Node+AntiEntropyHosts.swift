@@ -42,6 +42,7 @@ extension Node: RepairHost {
     var mustYield: Bool { self.exchanges.mustYield(self) }
     var localExchangeCount: Int { self.exchanges.count - self.regions.remotes.reduce(0) { $0 + $1.comparison.active } }
     var removedNodes: [NodeID] { self.ringChange.banned }
+    var isFetchPaused: Bool { self.ringChange.sync.map { $0.bytesLacking > 0 } ?? false }
     var isChangingReplicas: Bool { self.ringChange.state.nextReplicas != nil }
 
     func visitExchanges(_ body: (borrowing ExchangeOperation) -> Void) { self.exchanges.visit(body) }
@@ -65,6 +66,7 @@ extension Node {
     @inline(__always)
     func isRebuilding(_ token: Token) -> Bool {
         self.isRebuildingDisk(at: token) || self.isInGap(token)
+            || self.ringChange.unusableReplicas != nil && self.isUnusableInChange(token)
     }
 
     /// Whether the partition of this token has yet to be rebuilt after the loss of the whole disk.

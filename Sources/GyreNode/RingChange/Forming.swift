@@ -37,7 +37,7 @@ extension Node {
 
     /// Whether all founders know the proposed first ring, so that no founder can be added.
     var isFormationAgreed: Bool {
-        self.ringChange.state.version == 0 && self.ringChange.hasReached(.knows, self.ringChange.state)
+        self.ringChange.state.version == 0 && self.ringChange.progress.hasReached(.knows)
     }
 
     /// The members that would own partitions if the cluster formed now. Members that await the operator's approval are

@@ -6,7 +6,8 @@ import GyreRing
 ///
 /// If a new owner is removed before it has fetched a partition, the previous owner still loses that partition in the
 /// ring. This *displaced* owner may be the only node that has an acknowledged write, so it keeps its copy until the
-/// ring has no removed owner.
+/// ring has no removed owner. A cancelable change is canceled instead, so displaced owners arise only from the
+/// proposals of older formats.
 extension Node {
     /// The leaving members that own nothing but may still have data, and that the ring change must therefore fetch
     /// from. Empty unless a participant in the change was removed.

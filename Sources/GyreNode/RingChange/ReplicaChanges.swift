@@ -43,7 +43,9 @@ extension Node {
         guard self.ringChange.staged == state, self.tryToAdopt(.replicas) else { return }
         var proposal = state
         proposal.keep(replicas: self.options.quorum.replicas)
-        proposal.propose(self.wantedOwners ?? self.baseOwners, replicas: count)
+        proposal.propose(
+            self.wantedOwners ?? self.baseOwners, replicas: count,
+            isCancelable: self.allMembersHaveAdopted(.ringCancellation))
         self.visit(.changeProposed)
         self.keepRing(proposal)
     }

@@ -63,8 +63,7 @@ struct RingSync {
         let version: UInt64
         let from: UInt64
         let to: UInt64
-        let banned: [NodeID]
-        let substitutes: [RingChangeState.Substitute]
+        let roster: RingRoster
         let leavers: [NodeID]
     }
 
@@ -87,6 +86,11 @@ struct RingSync {
     var bytes: UInt64 = 0
     var keys: UInt64 = 0
     let began: Instant
+    /// Whether the node's share of the ring grows, so that it pauses before its disk is full.
+    var isGrowing = false
+    /// The disk space that the remaining fetches lack. They are paused while this is not 0.
+    var bytesLacking: UInt64 = 0
+    var recent = RecentTransfers()
 
     /// Chooses the rate of a node that gains `share` (0 to 1) of the partitions that move.
     mutating func pace(share: Double, options: RingChangeOptions) {
@@ -141,10 +145,11 @@ struct Handover {
 
 /// A node's state for the ring and its changes.
 struct RingChangeState {
-    /// Maps the ID of a replaced node to the ID of its replacement.
-    struct Substitute: Equatable {
-        let old: NodeID
-        let new: NodeID
+    enum UnusableReplicas {
+        /// See `RingProgress.lacksGainedPartitions`.
+        case gained
+        /// See `RingProgress.mayBeLeftBehind`.
+        case all
     }
 
     /// The ring state that is on disk and in force.
@@ -172,9 +177,9 @@ struct RingChangeState {
     var nextRing: Ring?
     /// N, R and W of the rings in force; nil while this node's own settings apply.
     var quorums: Quorums?
-    /// The removed members, sorted. `substitutes` has the replaced nodes, sorted by their old ID.
-    var banned: [NodeID] = []
-    var substitutes: [Substitute] = []
+    var roster = RingRoster()
+    /// The replicas that this node must not serve because it has lost its disk during a ring change.
+    var unusableReplicas: UnusableReplicas?
     var sync: RingSync?
     var syncNumber: UInt64 = 0
     /// The partitions that are being handed over.
@@ -227,54 +232,17 @@ struct RingChangeState {
         self.quorums = nil
     }
 
-    /// Whether `node` has been removed from the cluster. This is cheap while no member is removed.
-    func isBanned(_ node: NodeID) -> Bool { !self.banned.isEmpty && self.banned.contains(node) }
+    /// The removed members, sorted.
+    var banned: [NodeID] { self.roster.banned }
 
-    /// The node that currently acts for `node`: the last one in its chain of replacements, or `node` itself.
-    func whoActs(for node: NodeID) -> NodeID {
-        if self.substitutes.isEmpty { return node }
-        var acting = node
-        for _ in 0..<64 {
-            guard let substitute = self.substitutes.first(where: { $0.old == acting }) else { break }
-            acting = substitute.new
-        }
-        return acting
-    }
+    /// The rules that apply to the state in force.
+    var progress: RingProgress { RingProgress(self.state, self.roster) }
 
-    /// `members`, with each replaced node mapped to its current replacement.
-    func acting(_ members: [RingMember]) -> [RingMember] {
-        if self.substitutes.isEmpty { return members }
-        return members.map { member in
-            RingMember(
-                node: self.whoActs(for: member.node), place: member.place, weight: member.weight, zone: member.zone)
-        }
-    }
+    func isBanned(_ node: NodeID) -> Bool { self.roster.isBanned(node) }
 
-    /// Whether all participants in the change of `state` have reached `stage`. A node's acknowledgment also counts for
-    /// its replacement, and removed nodes are ignored.
-    func hasReached(_ stage: RingStage, _ state: RingState) -> Bool {
-        guard state.next != nil else { return false }
-        return self.laggards(stage, state).isEmpty
-    }
+    func whoActs(for node: NodeID) -> NodeID { self.roster.whoActs(for: node) }
 
-    /// The participants that have not reached `stage`.
-    func laggards(_ stage: RingStage, _ state: RingState) -> [NodeID] {
-        guard state.next != nil else { return [] }
-        var late: [NodeID] = []
-        for node in state.participants {
-            var acting = node
-            var reached = state.stage(of: acting)
-            for _ in 0..<64 {
-                guard let substitute = self.substitutes.first(where: { $0.old == acting }) else { break }
-                acting = substitute.new
-                reached = [reached, state.stage(of: acting)].compactMap { $0 }.max()
-            }
-            if let reached, reached >= stage { continue }
-            if self.isBanned(acting) || late.contains(acting) { continue }
-            late.append(acting)
-        }
-        return late
-    }
+    func acting(_ members: [RingMember]) -> [RingMember] { self.roster.acting(members) }
 
     /// Records that a partition has changed locally, so that its handover must start again.
     mutating func spoilHandover(of partition: Int) {

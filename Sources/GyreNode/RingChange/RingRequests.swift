@@ -35,11 +35,30 @@ extension Node {
             self.visit(.placeAsked)
             let place = self.place(of: old) ?? old
             self.withMembership { membership, _, out in membership.takePlace(place, into: &out) }
-            // Announce this node's record now. A peer must know that this node waits for the ring position before that
-            // peer is asked to leave, or proposes a ring without the old node.
-            for node in self.peers.connected { self.send(node, .membership(.state([self.membership.me]))) }
+            // A peer must know that this node waits for the ring position before that peer is asked to leave, or
+            // proposes a ring without the old node.
+            self.announceLocalRecord()
+        case .withdraw: self.withdrawRequest()
+        case .cancel(let version): if self.ringChange.staged.version == version { self.cancelChange() }
+        case .takeOver(_, let old): if self.membership.me.replaces != old { self.takeOver(old) }
         }
         self.answer(target, .ring(self.ringReport()))
+    }
+
+    /// Sends this node's member record to all connected peers, which is faster than gossip.
+    mutating func announceLocalRecord() {
+        for node in self.peers.connected { self.send(node, .membership(.state([self.membership.me]))) }
+    }
+
+    /// Makes this node want the role that it has in the current ring.
+    private mutating func withdrawRequest() {
+        let isOwner = self.baseOwners.contains { $0.node == self.me }
+        if isOwner {
+            self.withMembership { membership, _, out in membership.stay(into: &out) }
+        } else if self.membership.me.state != .leaving {
+            self.withMembership { membership, _, out in membership.hold(into: &out) }
+        }
+        self.announceLocalRecord()
     }
 
     private mutating func pass(_ request: RingRequest, to subject: NodeID, _ target: ReplyTarget, timeout: TimeSpan) {
@@ -147,8 +166,8 @@ extension Node {
                     + self.start
             }
             if self.membership.me.state == .leaving {
-                return "\(self.nameOf(self.me)) is leaving, which cannot be undone. After it has left, start it with a "
-                    + "new data directory: \(self.start)"
+                return "\(self.nameOf(self.me)) is leaving. While it is still an owner, 'gyre cancel' keeps it in the "
+                    + "cluster. After it has left, start it with a new data directory: \(self.start)"
             }
             return nil
         case .leave(let node, let isForced):
@@ -163,30 +182,43 @@ extension Node {
             return isForced ? nil : self.tooFew(without: node, owners, "leave")
         case .remove(let node, let isForced):
             return self.objection(toRemoving: node, isForced: isForced, owners: owners)
-        case .takePlace(_, let old):
-            if self.isBanned { return "\(self.nameOf(self.me)) was removed and cannot replace another node" }
-            if self.baseOwners.contains(where: { $0.node == self.me }) {
-                return
-                    "\(self.nameOf(self.me)) already owns partitions, so it cannot replace another node; "
-                    + "start a new node with: \(self.start) --hold"
-            }
-            guard let place = self.place(of: old) else {
-                return "\(self.nameOf(old)) does not own any partitions, so it cannot be replaced"
-            }
-            // Refuse if this node is already replacing a node that is gone or leaving. That node's position would be
-            // left empty, and the cluster would shrink.
-            if let first = self.baseOwners.first(where: { $0.place == self.membership.me.placeTaken }),
-                first.place != place, self.membership.record(of: first.node)?.state != .normal
-            {
-                return "\(self.nameOf(self.me)) is already replacing \(self.nameOf(first.node)); "
-                    + "start another node with: \(self.start) --hold"
-            }
-            let rival = self.membership.members.first {
-                $0.node != self.me && $0.state != .removed && $0.node != old && $0.placeTaken == place
-                    && self.ringChange.whoActs(for: $0.node) == $0.node
-            }
-            return rival.map { "\($0.name) is already replacing \(self.nameOf(old))" }
+        case .takePlace(_, let old): return self.objection(toReplacing: old)
+        case .takeOver(_, let old):
+            if self.membership.me.replaces == old { return nil }
+            return self.objection(toReplacing: old) ?? self.objection(toTakingOver: old)
+        case .withdraw, .cancel:
+            guard self.isFormed else { return "the cluster is still forming, which cannot be canceled" }
+            return self.ringState.next == nil || self.ringState.isCancelable ? nil : RingRequest.uncancelable
         }
+    }
+
+    private func objection(toReplacing old: NodeID) -> String? {
+        if self.isBanned { return "\(self.nameOf(self.me)) was removed and cannot replace another node" }
+        if self.repairs.mustRebuild, let first = self.membership.me.replaces {
+            return "\(self.nameOf(self.me)) is already replacing \(self.nameOf(first)); "
+                + "start another node with: \(self.start) --hold"
+        }
+        if self.baseOwners.contains(where: { $0.node == self.me }) {
+            return
+                "\(self.nameOf(self.me)) already owns partitions, so it cannot replace another node; "
+                + "start a new node with: \(self.start) --hold"
+        }
+        guard let place = self.place(of: old) else {
+            return "\(self.nameOf(old)) does not own any partitions, so it cannot be replaced"
+        }
+        // Refuse if this node is already replacing a node that is gone or leaving. That node's position would be
+        // left empty, and the cluster would shrink.
+        if let first = self.baseOwners.first(where: { $0.place == self.membership.me.placeTaken }),
+            first.place != place, self.membership.record(of: first.node)?.state != .normal
+        {
+            return "\(self.nameOf(self.me)) is already replacing \(self.nameOf(first.node)); "
+                + "start another node with: \(self.start) --hold"
+        }
+        let rival = self.membership.members.first {
+            $0.node != self.me && $0.state != .removed && $0.node != old && $0.placeTaken == place
+                && self.ringChange.whoActs(for: $0.node) == $0.node
+        }
+        return rival.map { "\($0.name) is already replacing \(self.nameOf(old))" }
     }
 
     private func objection(toRemoving node: NodeID, isForced: Bool, owners: [RingMember]) -> String? {
@@ -208,19 +240,22 @@ extension Node {
                 + ". To remove it now and lose any data that exists only on that node, "
                 + "run 'gyre remove \(self.argument(for: node)) --force'"
         }
+        // Other nodes take the removal of the old identity as proof that the rebuild is complete.
+        let successor = self.ringChange.whoActs(for: node)
+        if successor != node, self.isReachable(successor) {
+            return
+                "\(self.nameOf(successor)) is rebuilding the data of \(self.nameOf(node)), and removes that identity "
+                + "when it has finished; 'gyre status' shows what the rebuild is waiting for"
+        }
         return self.lastCopies(of: node)?.refusal(of: "gyre remove \(self.argument(for: node))")
             ?? self.tooFew(without: node, owners, "remove")
     }
 
     /// The nodes that the current ring change is waiting for at its present stage.
     package var ringWaitsFor: [NodeID] {
-        for stage in RingStage.allCases {
-            let late = self.ringChange.laggards(stage, self.ringChange.state)
-            guard !late.isEmpty else { continue }
-            guard stage == .synced else { return late }
-            return late + self.awaitedLeavers.filter { !self.isReachable($0) }
-        }
-        return []
+        let progress = self.ringChange.progress
+        let isFetching = !self.ringState.isCanceling && progress.hasReached(.knows) && !progress.hasReached(.synced)
+        return progress.awaited + (isFetching ? self.awaitedLeavers.filter { !self.isReachable($0) } : [])
     }
 
     /// The ring state and the progress of this node's transfers.
@@ -259,7 +294,13 @@ extension Node {
             ("transfer_partitions_gained", report.partitionsGained),
             ("transfer_partitions_missing", report.partitionsMissing),
             ("transfer_throttle", UInt64(self.exchanges.throttleLevel)),
-        ] + self.deadFigures() + self.settingFigures
+        ] + self.fetchFigures + self.deadFigures() + self.unreachableFigures + self.settingFigures
+    }
+
+    /// A status counter for each member that is not known to be dead, but to which this node cannot send requests.
+    private var unreachableFigures: [(name: String, value: UInt64)] {
+        self.membership.members.filter { self.membership.isAlive($0.node) && !self.isReachable($0.node) }
+            .map { (StatusReport.unreachablePrefix + $0.node.description, 1) }
     }
 
     /// The number of partitions that this node stores but does not own. This visits every partition.

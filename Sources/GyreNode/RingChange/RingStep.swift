@@ -22,6 +22,9 @@ package enum RingStep: String, Hashable, Sendable, CaseIterable {
     // Reads move to the next ring, and then writes.
     case readsMoved, movedMarking, movedKept, everybodyMoved, changeCommitted, commitKept
 
+    // A change is canceled.
+    case cancellationAdding, cancellationKept, readsReturned, canceledMarking, canceledKept, changeReverted
+
     // Partitions that are no longer owned are handed over and removed.
     case foreignPartitionFound, handoverBegun, handoverRecordsRead, handoverRecordsSent, handoverRecordsMerged
     case handoverCompared, handoverFailed, handoverSpoilt, handoverVerified, removalListed, removalAsked, removalDone

@@ -6,12 +6,16 @@ extension Node {
     /// Reports that the node has passed `step`.
     mutating func visit(_ step: RingStep) { self.effects.append(.visit(step)) }
 
-    /// Reports that the node is about to acknowledge `stage`.
-    mutating func visitMark(_ stage: RingStage) {
-        switch stage {
-        case .knows: self.visit(.knowsMarking)
-        case .synced: self.visit(.syncedMarking)
-        case .moved: self.visit(.movedMarking)
+    /// Reports that the node is about to store the result of `move`.
+    mutating func visit(_ move: RingMove) {
+        switch move {
+        case .mark(.knows): self.visit(.knowsMarking)
+        case .mark(.synced): self.visit(.syncedMarking)
+        case .mark(.moved): self.visit(.movedMarking)
+        case .commit: self.visit(.changeCommitted)
+        case .cancel: self.visit(.cancellationAdding)
+        case .markCanceled: self.visit(.canceledMarking)
+        case .revert: self.visit(.changeReverted)
         }
     }
 
@@ -29,9 +33,12 @@ extension Node {
             case nil: break
             }
         }
-        func isNew(_ stage: RingStage) -> Bool {
-            self.ringChange.hasReached(stage, state) && !self.ringChange.hasReached(stage, before)
-        }
+        if before.cancellation == nil, state.cancellation != nil { self.visit(.cancellationKept) }
+        let hasMarked = [before, state].map { $0.cancellation?.marks.contains(self.me) ?? false }
+        if hasMarked == [false, true] { self.visit(.canceledKept) }
+        let earlier = RingProgress(before, self.ringChange.roster)
+        let progress = RingProgress(state, self.ringChange.roster)
+        func isNew(_ stage: RingStage) -> Bool { progress.hasReached(stage) && !earlier.hasReached(stage) }
         if isNew(.knows) { self.visit(.everybodyKnows) }
         if isNew(.synced) { self.visit(.everybodySynced) }
         if isNew(.moved) { self.visit(.everybodyMoved) }

@@ -60,13 +60,32 @@ extension Node {
     /// Updates the rings after a member has joined, left, been removed or replaced another.
     mutating func onMembersChanged() {
         let members = self.membership.members
-        let bannedBefore = self.ringChange.banned
-        self.ringChange.banned = members.filter { $0.state == .removed }.map(\.node)
-        self.ringChange.substitutes = members.compactMap { record in
-            record.replaces.map { RingChangeState.Substitute(old: $0, new: record.node) }
-        }.sorted { ($0.old, $0.new) < ($1.old, $1.new) }
-        if self.ringChange.banned != bannedBefore { self.visit(.removalHeard) }
+        let before = self.ringChange.roster
+        self.ringChange.roster = RingRoster(
+            banned: members.filter { $0.state == .removed }.map(\.node),
+            substitutes: members.compactMap { record in
+                record.replaces.map { RingRoster.Substitute(old: $0, new: record.node) }
+            })
+        if self.ringChange.banned != before.banned { self.visit(.removalHeard) }
         self.rebuildRings()
+        // A new disk must learn of the stages that this node has acknowledged without waiting for it.
+        for record in members where self.peers.connected.contains(record.node) {
+            guard let old = record.replaces, before.whoActs(for: old) == old else { continue }
+            self.tellRing(to: record.node, wantsRest: false)
+        }
+    }
+
+    /// Whether this node serves reads in the ring that it uses. A lost disk's replacement may not.
+    package var readsItsRing: Bool { !self.repairs.mustRebuild && self.ringChange.unusableReplicas != .all }
+
+    /// Whether the local replica of this token must not be used, because the disk was lost during this ring change.
+    func isUnusableInChange(_ token: Token) -> Bool {
+        let base = self.ringChange.baseRing
+        switch self.ringChange.unusableReplicas {
+        case nil: return false
+        case .gained: return !base.owners(of: base.partition(of: token)).contains(self.me)
+        case .all: return true
+        }
     }
 
     /// The current owners, from the ring state or, while the cluster forms, from the member records.
@@ -96,7 +115,10 @@ extension Node {
         self.ringChange.nextRing = next
         var reads = base
         var other = next
-        if let next, self.ringChange.hasReached(.synced, state) {
+        let progress = self.ringChange.progress
+        self.ringChange.unusableReplicas =
+            progress.mayBeLeftBehind(self.me) ? .all : progress.lacksGainedPartitions(self.me) ? .gained : nil
+        if let next, progress.readsNext(at: self.me) {
             reads = next
             other = base
         }
@@ -113,7 +135,7 @@ extension Node {
         self.clocks.cluster.setVoters(reads.members.map(\.node))
         self.ringChange.generation += 1
         self.ringChange.cleanCount = 0
-        if isNews, self.otherRing != nil { self.visit(.readsMoved) }
+        if isNews, self.otherRing != nil { self.visit(state.isCanceling ? .readsReturned : .readsMoved) }
         if isNews { self.event(.ring(hash: reads.hash, members: reads.members.count)) }
     }
 
@@ -160,7 +182,7 @@ extension Node {
         var merged = self.ringChange.staged
         let keeper = self.ringChange
         if theirs.replicas != nil { merged.keep(replicas: self.options.quorum.replicas) }
-        merged.merge(theirs) { keeper.hasReached(.knows, $0) }
+        merged.merge(theirs) { RingProgress($0, keeper.roster).isDecided }
         guard merged != self.ringChange.staged else { return }
         if merged.version > self.ringChange.staged.version { self.visit(.newerRingLearned) }
         if self.ringChange.staged.next == nil, merged.next != nil { self.visit(.proposalLearned) }
@@ -196,7 +218,9 @@ extension Node {
         let before = self.ringChange.state
         self.ringChange.state = state
         if isNews { self.ringChange.isNews = true }
-        if before.version != state.version || !state.hasProposal(of: before) { self.ringChange.sync = nil }
+        if before.version != state.version || !state.hasProposal(of: before) || state.isCanceling {
+            self.abandonFetches()
+        }
         self.visitKept(before, state)
         self.rebuildRings()
         if state.version > 0 {
@@ -235,6 +259,7 @@ extension Node {
         }
         self.spreadRing(random: &random)
         self.continueSync()
+        self.watchFetches()
         self.continueChange()
         self.continueTakeover()
         self.proposeChangeIfDue(random: &random)
@@ -260,33 +285,29 @@ extension Node {
 
     // MARK: - Stages of a change
 
-    /// Acknowledges the next stage if this node is ready, and commits the change once all participants have moved.
+    /// Makes this node's next move in the change, if it is ready for it.
     private mutating func continueChange() {
         let state = self.ringChange.state
-        guard let next = state.next, self.ringChange.staged == state else { return }
-        if self.ringChange.hasReached(.moved, state) {
-            var over = state
-            over.commit()
-            self.visit(.changeCommitted)
-            return self.keepRing(over)
-        }
-        let isConcerned = state.participants.contains { self.ringChange.whoActs(for: $0) == self.me }
-        guard isConcerned, self.mayMark(next) else { return }
-        let mine = state.stage(of: self.me)
-        let stage: RingStage
-        if mine == nil {
-            stage = .knows
-        } else if mine == .knows, self.ringChange.hasReached(.knows, state), self.isSynced {
-            stage = .synced
-        } else if mine == .synced, self.ringChange.hasReached(.synced, state) {
-            stage = .moved
-        } else {
-            return
-        }
-        self.visitMark(stage)
-        var marked = state
-        marked.mark(self.me, stage)
-        self.keepRing(marked)
+        guard let next = state.next, self.ringChange.staged == state,
+            let move = self.ringChange.progress.move(of: self.me, isSynced: self.isSynced),
+            !move.isAcknowledgment || self.mayMark(next)
+        else { return }
+        self.make(move)
+    }
+
+    /// Stores the result of a move, which is then sent to all connected peers.
+    mutating func make(_ move: RingMove) {
+        var state = self.ringChange.staged
+        state.apply(move, by: self.me)
+        guard state != self.ringChange.staged else { return }
+        self.visit(move)
+        self.keepRing(state)
+    }
+
+    /// Cancels the change in progress. Does nothing until its proposal is decided.
+    mutating func cancelChange() {
+        let progress = RingProgress(self.ringChange.staged, self.ringChange.roster)
+        if let move = progress.cancellation(by: self.me) { self.make(move) }
     }
 
     /// Whether this node may acknowledge a stage. Its operations under earlier rings must have ended, and no handover
@@ -345,7 +366,9 @@ extension Node {
         }
         guard let rank = self.rank(among: self.baseOwners), self.hasWaited(for: wanted, rank) else { return }
         var proposal = state
-        proposal.propose(wanted, clusterID: needsID ? self.clusterID ?? ClusterID(drawing: &random) : nil)
+        proposal.propose(
+            wanted, clusterID: needsID ? self.clusterID ?? ClusterID(drawing: &random) : nil,
+            isCancelable: self.allMembersHaveAdopted(.ringCancellation))
         self.visit(.changeProposed)
         self.keepRing(proposal)
     }

@@ -52,11 +52,11 @@ struct Takeover {
     }
 }
 
-/// Automatic replacement of a dead node by an empty node with the same name (docs/internals/ring.md).
+/// Replacement of a dead node by an empty node, without a ring change (docs/internals/ring.md).
 ///
-/// Once the old node has been dead for long enough, the new node takes its ring position, as if only the store had been
-/// lost. If the old node returns before the rebuild ends, it keeps its position. Only an operator can replace a node
-/// that has the last copy of a partition.
+/// The new node takes the ring position of the old one, as if only the store had been lost. It does so at an operator's
+/// request, or by itself if it has the same name and the old node has been dead for long enough. If the old node
+/// returns before the rebuild ends, it keeps its position.
 extension Node {
     /// The prefix of the status counter for the milliseconds that a member has been dead. The node ID follows the
     /// prefix.
@@ -82,37 +82,80 @@ extension Node {
         else { return }
         // Do not replace a node that has the only copy of a partition, because the takeover would lose those keys.
         guard self.lastCopies(of: old) == nil else { return }
+        self.takeOver(old)
+    }
+
+    /// Takes the position of the dead owner `old`, and begins to rebuild its data.
+    mutating func takeOver(_ old: NodeID) {
         // Persist the takeover before announcing it. Otherwise, after a restart, the node would answer for data that it
         // lacks.
         self.effects.append(.notePlace(of: old))
         self.repairs.beginRebuild()
         self.withMembership { membership, _, out in membership.takeOver(old, into: &out) }
+        self.announceLocalRecord()
+    }
+
+    /// The error message if this node cannot take over from `old` at an operator's request; nil if it can.
+    func objection(toTakingOver old: NodeID) -> String? {
+        let name = self.nameOf(old)
+        guard self.isFreeToTakeOver, self.membership.me.replaces == nil else {
+            return "\(self.nameOf(self.me)) cannot take over from \(name) in its present state; start another node "
+                + "with an empty data directory and --hold"
+        }
+        guard self.membership.record(of: old)?.liveness == .dead, !self.ringChange.isBanned(old) else {
+            return "\(self.nameOf(self.me)) does not consider \(name) to be down; check 'gyre status' and try again"
+        }
+        guard self.reachesMostOwners else {
+            return "\(self.nameOf(self.me)) cannot reach more than half of the nodes; check 'gyre status' and try again"
+        }
+        return self.lastCopies(of: old)?.refusal(of: "gyre replace \(name) --with \(self.nameOf(self.me))")
+    }
+
+    /// Whether this node is in no ring, and can rebuild partitions.
+    private var isFreeToTakeOver: Bool {
+        self.isFormed && self.membership.me.state == .normal && self.options.trees.isOn && !self.draining
+            && !self.ringChange.staged.participants.contains(self.me)
+    }
+
+    private var reachesMostOwners: Bool {
+        let owners = self.baseOwners
+        return RingOptions.allowsTakeover(reachable: owners.count { self.isReachable($0.node) }, of: owners.count)
     }
 
     /// The dead owner with this node's name, if this node may take its position.
     ///
-    /// This node must own nothing, and must not be on hold or waiting for another position. A majority of the owners,
-    /// or the other one of two, must be reachable, so that this node is not merely on the small side of a network
-    /// partition.
+    /// This node must own nothing, and must not be on hold or waiting for another position.
     private var deadNamesake: NodeID? {
         let me = self.membership.me
-        guard self.ringChange.state.version > 0, me.state == .normal, !me.isHeld, me.placeTaken == nil,
-            self.options.trees.isOn, !self.draining,
-            !self.ringChange.state.participants.contains(self.me)
-        else { return nil }
+        guard !me.isHeld, me.placeTaken == nil, self.isFreeToTakeOver else { return nil }
         let owners = self.baseOwners.map(\.node)
         let namesakes = owners.filter { self.membership.record(of: $0)?.name == me.name }
         guard !owners.contains(self.me), namesakes.count == 1, let old = namesakes.first,
             self.membership.record(of: old)?.liveness == .dead, !self.ringChange.isBanned(old)
         else { return nil }
-        let reachable = owners.count { self.isReachable($0) }
-        return reachable * 2 > owners.count || reachable == 1 && owners.count == 2 ? old : nil
+        return self.reachesMostOwners ? old : nil
+    }
+
+    /// Why this node does not count as a replica, for a readiness probe; nil if it does, or is simply joining.
+    package var replicaShortcoming: String? {
+        let me = self.membership.me
+        if me.state == .leaving { return "leaving" }
+        if self.repairs.mustRebuild { return "rebuilding its data" }
+        let owners = self.baseOwners.map(\.node)
+        guard !owners.contains(self.me) else { return nil }
+        // An owner whose record has not arrived yet may have this node's name.
+        let hasNamesake = owners.contains { self.membership.record(of: $0).map { $0.name == me.name } ?? true }
+        return hasNamesake ? "waiting to replace the previous node with its name" : nil
     }
 
     private mutating func giveBackPlace(of old: NodeID) {
         self.effects.append(.notePlace(of: nil))
         self.repairs.abandonRebuild()
         self.withMembership { membership, _, out in membership.giveBackPlace(into: &out) }
+        // The operator asked for a replacement, and not for an additional owner.
+        if self.nameOf(old) != self.membership.me.name {
+            self.withMembership { membership, _, out in membership.hold(into: &out) }
+        }
     }
 
     /// Reads from another owner's status report how long it has considered the old node dead.

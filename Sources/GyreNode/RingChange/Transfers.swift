@@ -22,13 +22,13 @@ extension Node {
         guard let next = self.ringChange.nextRing else { return nil }
         return RingSync.Plan(
             version: self.ringChange.state.version, from: self.ringChange.baseRing.hash, to: next.hash,
-            banned: self.ringChange.banned, substitutes: self.ringChange.substitutes, leavers: self.awaitedLeavers)
+            roster: self.ringChange.roster, leavers: self.awaitedLeavers)
     }
 
     /// Plans the comparisons once all participants have reached `knows`, and again whenever `syncPlan` changes.
     mutating func continueSync() {
         let state = self.ringChange.state
-        guard state.next != nil, state.stage(of: self.me) == .knows, self.ringChange.hasReached(.knows, state),
+        guard state.stage(of: self.me) == .knows, !state.isCanceling, self.ringChange.progress.hasReached(.knows),
             self.options.trees.isOn, let plan = self.syncPlan, self.ringChange.sync?.plan != plan,
             let next = self.ringChange.nextRing
         else { return }
@@ -63,10 +63,18 @@ extension Node {
         sync.waiting.merge(fromOthers, uniquingKeysWith: +)
         sync.pace(share: Double(sync.gained) / Double(max(1, gainedByAll)), options: self.options.ringChange)
         part.counts.planned = UInt64(part.pairs.count)
+        sync.isGrowing = next.enlargesShare(of: self.me, from: base, isDead: self.ringChange.isBanned)
         sync.planned = part.pairs.count
         self.ringChange.sync = sync
         self.visit(part.pairs.isEmpty ? .syncPlannedEmpty : .syncPlanned)
         if !part.pairs.isEmpty { self.repairs.add(part) }
+    }
+
+    /// Stops fetching, because the change has ended or is being canceled. Fetched data stays until it is handed over.
+    mutating func abandonFetches() {
+        guard self.ringChange.sync.take() != nil else { return }
+        self.repairs.abandonPlans { $0.isRingChange }
+        self.exchanges.abortFetches(&self)
     }
 
     /// A partition was compared with one of the nodes that it is fetched from.

@@ -60,10 +60,13 @@ extension NodeShell {
     func notePlace(of old: NodeID?) {
         do { try self.notes?.place(old) } catch { return self.end("\(error)") }
         if let old {
+            let name = self.member(old)?.name ?? self.name
             self.log.notice(
-                "replacing the dead node that was also named \(self.name)", metadata: ["previous": "\(old)"])
+                "replacing the dead node \(name == self.name ? "that was also named " : "")\(name)",
+                metadata: ["previous": "\(old)"])
         } else {
-            self.log.warning("the previous node named \(self.name) is running again, so this node does not replace it")
+            self.log.warning(
+                "the node that \(self.name) was replacing is running again, so this node does not replace it")
         }
     }
 

@@ -81,6 +81,7 @@ extension NodeShell {
         case .damage: self.answer(inquiry, then) { (_: DamageQuestion, done) in done(.success(self.damageReport)) }
         case .acceptLoss:
             self.answer(inquiry, then) { (_: AcceptLossQuestion, done) in done(.success(self.acceptLoss())) }
+        case .stopping: self.answer(inquiry, then) { (_: StoppingNotice, done) in done(.success(self.noteStopping())) }
         case .founding: self.answer(inquiry, then) { (_: FoundingQuestion, done) in done(.success(self.foundingWait)) }
 
         default:

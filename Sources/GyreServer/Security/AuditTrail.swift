@@ -119,14 +119,13 @@ extension AdminRequest {
     /// or a whole bucket, or if it returns hashes of secrets.
     package var isChange: Bool {
         switch self {
-        case .bucketSet, .repair, .repairCancel, .ring(.join), .ring(.leave), .ring(.remove), .ring(.takePlace), .clear,
-            .ring(.replicas), .access(.setMode), .access(.change):
-            true
+        case .bucketSet, .repair, .repairCancel, .clear, .access(.setMode), .access(.change): true
+        case .ring(let request): request != .report
         case .inquire(let inquiry):
             [.changeSettings, .userTable, .changeRegions, .strictRedisOn, .strictRedisOff, .acceptLoss].contains(
                 inquiry.topic)
         case .relay(_, let request): request.isChange
-        case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .ring(.report), .compare, .cut,
+        case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .compare, .cut,
             .moment,
             .access(.mode), .access(.users), .access(.user), .login, .transact, .operate:
             false
@@ -148,7 +147,8 @@ extension AdminRequest {
         case .ring(.join): "join"
         case .ring(.leave): "leave"
         case .ring(.remove): "remove"
-        case .ring(.takePlace): "replace"
+        case .ring(.takePlace), .ring(.takeOver): "replace"
+        case .ring(.withdraw), .ring(.cancel): "cancel"
         case .ring(.replicas(let count)): "replicas \(count)"
         case .compare, .cut: "backup"
         case .moment: "moment"

@@ -188,7 +188,7 @@ extension NodeShell {
             event.subject = AuditText(name.bytes)
             event.change = AuditText(changes.map(\.auditText).joined(separator: "; "), bytesMax: AuditText.keyBytesMax)
         case .ring(.join(let node)), .ring(.leave(let node, _)), .ring(.remove(let node, _)),
-            .ring(.takePlace(_, let node)):
+            .ring(.takePlace(_, let node)), .ring(.takeOver(_, let node)), .ring(.withdraw(let node)):
             event.subject = AuditText(self.member(node)?.name ?? "\(node)")
         case .inquire(let inquiry) where inquiry.topic == .changeRegions:
             guard let change = try? RegionChange(fieldBytes: inquiry.body) else { break }

@@ -221,6 +221,46 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case closeGapEarly
     /// A node keeps its author ID after a salvage.
     case keepAuthor
+    /// The `moved` mark of an excused identity defeats a cancellation.
+    case followExcused
+    /// No `moved` mark defeats a cancellation.
+    case cancelAlwaysWins
+    /// Only a node's own `moved` mark defeats a cancellation.
+    case neverYield
+    /// A node acknowledges a cancellation while its reads of the next ring are still in flight.
+    case markEarly
+    /// A removed future owner does not have to acknowledge `synced`.
+    case excuseUnsynced
+    /// The removal of a future owner does not cancel the change.
+    case noAutomaticCancel
+    /// One node that has not synced ends the change by itself.
+    case veto
+    /// Acknowledgments of a cancellation stay valid when its excused set grows.
+    case keepMarks
+    /// A new disk switches its reads as early as the named participants.
+    case newDiskSwitchesFirst
+    /// A new disk switches its reads after one participant has moved.
+    case newDiskFollowsOne
+    /// The marks of a lost disk count for its successor, as they do in a proposal that is not cancelable.
+    case newDiskInheritsMarks
+    /// A node that reads from the next ring ends a canceled change without waiting for the others.
+    case cancelAfterSwitch
+    /// Once a node reads from the next ring, its writes need a quorum only in that ring.
+    case nextOnly
+    /// A node deletes the data that it fetched for a canceled change without handing it over.
+    case dropFetched
+    /// A node fetches its partitions before all participants write to both rings.
+    case compareEarly
+
+    /// Whether the bug concerns the marks of a ring change, and so requires `MarkWorld`.
+    package var isOfMarks: Bool {
+        switch self {
+        case .followExcused, .cancelAlwaysWins, .neverYield, .markEarly, .excuseUnsynced, .noAutomaticCancel, .veto,
+            .keepMarks, .newDiskSwitchesFirst, .newDiskFollowsOne, .newDiskInheritsMarks:
+            true
+        default: false
+        }
+    }
 
     /// Whether the bug concerns salvaged stores.
     package var isOfSalvage: Bool { [.keepSuspects, .forgetGap, .closeGapEarly, .keepAuthor].contains(self) }

@@ -29,7 +29,7 @@ enum Sickness: Hashable, Sendable {
             self = .pauses(length: .milliseconds(period * random.within(2...8) / 10), period: .milliseconds(period))
         case .absence:
             self = .absence
-        case .network, .crash, .power, .disk, .clock, .membership, .replicas, .upgrade, .pause, .addresses:
+        case .network, .crash, .power, .disk, .clock, .membership, .replicas, .upgrade, .pause, .addresses, .marks:
             preconditionFailure("the family \(family) is not a sickness")
         }
     }

@@ -46,7 +46,7 @@ extension SimWorld {
         case .membership: try self.changeMembership()
         case .replicas: self.changeReplicas()
         case .upgrade: try self.continueUpgrade()
-        case .addresses: preconditionFailure("addresses are swapped only in an IdentityWorld")
+        case .addresses, .marks: preconditionFailure("the family \(fault) has its own world")
         }
     }
 

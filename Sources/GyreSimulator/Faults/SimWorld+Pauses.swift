@@ -167,7 +167,8 @@ extension SimWorld {
             self.disturbLinks(from: index)
         case .clock:
             self.skipTime(at: index)
-        case .membership, .replicas, .upgrade, .addresses, .slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence:
+        case .membership, .replicas, .upgrade, .addresses, .marks, .slowDisk, .hungDisk, .slowLink, .repeatedPause,
+            .absence:
             preconditionFailure("the family \(fault) is not aimed at requests")
         }
     }

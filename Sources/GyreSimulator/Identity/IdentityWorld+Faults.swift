@@ -64,7 +64,8 @@ extension IdentityWorld {
                 self.crash(machine, losingPower: fault == .power)
             }
         case .addresses: self.swapAddresses()
-        case .disk, .clock, .membership, .replicas, .upgrade, .pause, .slowDisk, .hungDisk, .slowLink, .repeatedPause,
+        case .disk, .clock, .membership, .marks, .replicas, .upgrade, .pause, .slowDisk, .hungDisk, .slowLink,
+            .repeatedPause,
             .absence:
             preconditionFailure("\(fault) is not drawn in this world")
         }

@@ -20,6 +20,7 @@ extension SimWorld {
             let message = self.withBallotBug(message, from: index, to: intended)
         else { return }
         if self.answersUncompared(message, from: index, to: intended) { return }
+        if self.answersForOldOwner(message, from: index, to: intended) { return }
         let target = self.misdirected(message, from: index, to: intended)
         let connection = self.connections.number(at: index, to: target)
         guard connection != 0, let message = self.downgraded(message, from: self.nodes[index], to: self.nodes[target])

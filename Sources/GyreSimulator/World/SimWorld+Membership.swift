@@ -17,6 +17,12 @@ enum OperatorRequest: Hashable {
     case takePlace(Int, of: NodeID, isDead: Bool)
     /// N changes to this value.
     case replicas(Int)
+    /// The machine takes over from a dead node without a ring change.
+    case takeOver(Int, of: NodeID)
+    /// The machine, which a cancellation has put on hold, joins after all.
+    case admit(Int)
+    /// The machine receives this request, which is not repeated.
+    case once(Int, RingRequest)
 }
 
 /// Nodes join, leave, and are removed or replaced while clients keep working.
@@ -36,7 +42,7 @@ extension SimWorld {
         self.operatorRequests.compactMap { request in
             switch request {
             case .leave(let index): index
-            case .remove, .replicas: nil
+            case .remove, .replicas, .takeOver, .admit, .once: nil
             case .takePlace(_, let old, _): self.nodes.firstIndex { $0.id == old }
             }
         }
@@ -97,7 +103,9 @@ extension SimWorld {
         guard let newcomer = try self.join(isHeld: true) else { return }
         if isDead { try self.bury(machine) }
         self.mark(.replaced)
-        self.submit(.takePlace(newcomer.index, of: old, isDead: isDead))
+        let takesOver = isDead && newcomer.format >= .ringCancellation && self.cancellations.random.chance(1, in: 2)
+        self.submit(
+            takesOver ? .takeOver(newcomer.index, of: old) : .takePlace(newcomer.index, of: old, isDead: isDead))
     }
 
     /// Schedules an operator's request, unless it is already pending.
@@ -112,15 +120,29 @@ extension SimWorld {
         guard self.operatorRequests.contains(request) else { return }
         guard !self.isDone(request) else {
             self.operatorRequests.removeAll { $0 == request }
-            return
+            return try self.conclude(request)
         }
         self.queue.schedule(.operatorSpeaks(request), after: Self.operatorPause)
         let up = self.members.filter { $0.incarnation != nil }
         guard !up.isEmpty else { return }
         let asked = up[Int(self.random.below(UInt64(up.count)))].index
-        for ringRequest in self.requests(of: request) {
-            let address = ReplyAddress(connection: Self.operatorConnection, request: 0)
-            try self.feed(asked, .client(address, .admin(.ring(ringRequest)), timeout: Self.requestTimeout))
+        for ringRequest in self.requests(of: request) { try self.operate(ringRequest, at: asked) }
+    }
+
+    private func operate(_ request: RingRequest, at index: Int) throws(Violation) {
+        let address = ReplyAddress(connection: Self.operatorConnection, request: 0)
+        try self.feed(index, .client(address, .admin(.ring(request)), timeout: Self.requestTimeout))
+    }
+
+    /// Takes the last step of a request that is no longer repeated.
+    private func conclude(_ request: OperatorRequest) throws(Violation) {
+        switch request {
+        case .once(let index, let request): try self.operate(request, at: index)
+        case .takeOver(let index, let old):
+            if self.nodes[index].replaces == old, self.nodes[index].role == .member { return self.mark(.tookOver) }
+            // The conditions for a takeover may never hold, for example if the dead node was not an owner.
+            self.submit(.takePlace(index, of: old, isDead: true))
+        case .leave, .remove, .takePlace, .replicas, .admit: break
         }
     }
 
@@ -129,12 +151,17 @@ extension SimWorld {
         case .leave(let index): return [.leave(self.nodes[index].id, isForced: true)]
         case .remove(let node): return [.remove(node, isForced: true)]
         case .replicas(let count): return [.replicas(count)]
+        case .takeOver(let index, let old): return [.takeOver(self.nodes[index].id, of: old)]
+        case .admit(let index): return [.join(self.nodes[index].id)]
+        case .once: return []
         case .takePlace(let index, let old, let isDead):
             let newcomer = self.nodes[index]
             let farewell: RingRequest = isDead ? .remove(old, isForced: true) : .leave(old, isForced: true)
             // If the new node is gone too, a dead node must still be removed.
             if newcomer.role == .gone { return isDead ? [farewell] : [] }
-            guard let incarnation = newcomer.incarnation, incarnation.node.ringState.version > 0 else { return [] }
+            guard let incarnation = newcomer.incarnation, incarnation.node.ringState.version > 0,
+                newcomer.replaces != old
+            else { return [] }
             if incarnation.node.ringOwners.contains(where: { $0.node == newcomer.id }) { return [farewell] }
             guard incarnation.node.ringOwners.contains(where: { $0.node == old }) else {
                 // If the old node's place no longer exists or has been taken, the new node joins normally.
@@ -150,6 +177,11 @@ extension SimWorld {
         case .remove(let node): self.isBannedEverywhere(node)
         // Give up when the clients stop, because the cluster may now have too few nodes for this N.
         case .replicas(let count): !self.isServing || self.witness?.incarnation?.node.quorum.replicas == count
+        case .takeOver(let index, let old):
+            self.nodes[index].role == .gone
+                || (self.nodes[index].replaces == old ? self.isBannedEverywhere(old) : !self.isServing)
+        case .admit(let index): self.nodes[index].role == .gone || self.isOwner(self.nodes[index].id)
+        case .once: true
         case .takePlace(let index, let old, let isDead):
             if self.nodes[index].role == .gone {
                 !isDead || self.isBannedEverywhere(old)
@@ -203,6 +235,9 @@ extension SimWorld {
     func onStep(_ step: RingStep, at index: Int) throws(Violation) -> Bool {
         self.steps[step, default: 0] += 1
         self.rivalProposal(step, at: index)
+        try self.noteOutcome(step, at: index)
+        self.cancel(at: step)
+        self.forgeRing(after: step, at: index)
         guard self.injectsFaults, self.plan.armedSteps.contains(step), !self.stepsCrashed.contains(step),
             self.nodes[index].role == .member, self.faultRandom.chance(1, in: 2)
         else { return false }

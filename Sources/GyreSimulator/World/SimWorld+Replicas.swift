@@ -4,7 +4,6 @@ import GyreMessages
 import GyreNode
 import GyreRing
 import GyreStorage
-import GyreWire
 import NIOCore
 
 /// Operators raise and lower N while clients keep working.
@@ -50,12 +49,18 @@ extension SimWorld {
         self.nodes[index].replicas = replicas
         let state = incarnation.node.ringState
         guard state.nextReplicas == replicas, state.stage(of: self.nodes[index].id) == .synced else { return }
+        try self.checkOverlap(at: index)
+    }
+
+    /// Checks that the reads of a node, in the ring that it now uses, see the acknowledged writes of every key.
+    func checkOverlap(at index: Int) throws(Violation) {
+        guard let replicas = self.nodes[index].incarnation?.node.quorum.replicas else { return }
         for key in self.workload.names.indices where self.lostCopies(key) == 0 {
             try self.checkOverlap(of: key, at: index, replicas: replicas)
         }
     }
 
-    /// Checks INV 5 when reads switch to a ring with a different N. Each write that reads must see has to be on at
+    /// Checks INV 5 when reads switch to another ring. Each write that reads must see has to be on at
     /// least one node of every set of R new owners. Clients would seldom detect a violation, because the handover
     /// completes a moment later.
     private func checkOverlap(of key: Int, at index: Int, replicas: Int) throws(Violation) {
@@ -117,12 +122,7 @@ extension SimWorld {
             let incarnation = self.nodes[from].incarnation, incarnation.node.ringState.nextReplicas != nil,
             incarnation.node.ring.owners(of: PartitionID(index: Int(index))).contains(self.nodes[from].id)
         else { return false }
-        var bytes = ByteBuffer()
-        try? FrameEncoder.encode(PeerMessage.exchanged(tag: tag, step: step, .same), into: &bytes)
-        let connection = self.connections.number(at: from, to: to)
-        if connection != 0 {
-            self.queue.schedule(.frame(from: to, to: from, connection: connection, bytes), after: .milliseconds(1))
-        }
+        self.inject(.exchanged(tag: tag, step: step, .same), from: to, to: from)
         return true
     }
 

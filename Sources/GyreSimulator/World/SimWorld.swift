@@ -99,6 +99,7 @@ final class SimWorld {
     var steps: [RingStep: UInt64] = [:]
     /// The ring change steps at which a node has crashed in this run.
     var stepsCrashed: [RingStep] = []
+    var cancellations: SimCancellations
 
     /// The acknowledged writes of each key. `acknowledgedCopies` counts the disks that had each write when it was
     /// acknowledged.
@@ -141,6 +142,9 @@ final class SimWorld {
         self.clockRandom = root.split("clocks")
         self.clearRandom = root.split("clears", index: 1)
         self.users = SimUsers(random: root.split("access", index: 1))
+        self.cancellations = SimCancellations(random: root.split("cancellations", index: 1))
+        var plan = plan
+        plan.drawCancellations(options)
         self.plan = plan
         self.links = LinkModel(nodeCount: plan.machineCount, rates: LinkRates(), random: root.split("links"))
         self.connections = Connections(nodeCount: plan.machineCount)

@@ -41,6 +41,9 @@ extension ClientRequest {
         case .bucketSet(_, let changes) where changes.contains { if case .home = $0 { true } else { false } }:
             (.regions, "regions")
         case .cut, .relay(_, .cut): (.backupCuts, "consistent backups")
+        case .ring(let ring) where ring.format == .ringCancellation,
+            .relay(_, .ring(let ring)) where ring.format == .ringCancellation:
+            (.ringCancellation, "this command")
         case .inquire, .relay: (.inquiries, "this command")
         case .ring(.replicas): (.replicas, "changing the number of replicas")
         default: nil

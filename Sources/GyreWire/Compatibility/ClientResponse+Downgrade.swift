@@ -5,8 +5,8 @@ package import GyreMessages
 extension ClientResponse {
     /// Returns the response to send to a client that reads `format`.
     ///
-    /// It removes what an older client cannot decode: ballots and newer journal formats from records, N and the cluster
-    /// ID from the ring, the home region and strictness from buckets, and ACL rules from users. `Failure.denied`
+    /// It removes what an older client cannot decode: ballots and newer journal formats from records, N, the cluster
+    /// ID and the cancellation from the ring, the home region and strictness from buckets, and ACL rules from users. `Failure.denied`
     /// becomes `badRequest` with the same reason.
     package func downgraded(to format: FormatVersion) -> ClientResponse {
         if format < .regionReplay, case .failed(.readOnly(let home, _)) = self { return .failed(.readOnly(home)) }
@@ -17,6 +17,10 @@ extension ClientResponse {
             return .found(record: Siblings.downgraded(record, to: format))
         }
         if format < .ballots, case .explained(let report) = self { return .explained(report.withoutBallots) }
+        if format < .ringCancellation, case .ring(var report) = self, report.isCancelable {
+            report.state = report.state.withoutCancellation
+            return Self.ring(report).downgraded(to: format)
+        }
         if format < .clusterIdentity, case .ring(var report) = self {
             report.state = format < .replicas ? report.state.withoutReplicas : report.state.withoutClusterID
             return .ring(report)

@@ -30,7 +30,9 @@ extension PeerMessage {
             if case .inquire = request { return nil }
             return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, .admin(request)).downgraded(to: format)
         case .ring(let message) where format < message.format: return nil
-        case .forward(_, _, .admin(.ring(.replicas))) where format < .replicas: return nil
+        case .forward(_, _, .admin(.ring(let request))) where format < request.format,
+            .forward(_, _, .admin(.relay(_, .ring(let request)))) where format < request.format:
+            return nil
         case .strictness where format < .ballots, .region where format < .regions: return nil
         case .region(let message): return message.downgraded(to: format).map(Self.region)
         case .buckets(.records(let records, let wantsRest)) where format < .regionReplay:

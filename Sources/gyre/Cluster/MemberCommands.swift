@@ -5,73 +5,21 @@ import GyreMembership
 import GyreMessages
 import GyreReports
 
-/// Waits for a ring change to finish, and prints its progress.
-struct ChangeWaiter {
-    private static let pollInterval = Duration.milliseconds(250)
-
-    let client: GyreClient
-    let isQuiet: Bool
-
-    /// Polls until `isDone` returns true and no ring change is in progress. Fails if there is no progress for
-    /// `stallTimeout`.
-    func wait(
-        _ what: String, stallTimeout: Duration = .seconds(120), until isDone: (ClusterStatus) -> Bool
-    ) async throws {
-        let clock = ContinuousClock()
-        var moved = clock.now
-        var last = ""
-        var heard: Set<NodeID> = []
-        var hasAskedNodeLeft = false
-        while true {
-            // A failed poll is ignored, because a node may be stopping or briefly unresponsive.
-            if let status = try? await self.client.gatherStatus(), let ring = try? await self.client.ringReport() {
-                // A node that responded to an earlier poll but missed this one may still be changing its ring.
-                heard.formUnion(status.reports.map(\.me))
-                let isLate = status.members.contains {
-                    heard.contains($0.node) && $0.state != .removed && $0.liveness == .alive
-                        && status.report(of: $0.node) == nil
-                }
-                hasAskedNodeLeft =
-                    isDone(status)
-                    && status.reports.contains { report in
-                        report.members.contains { $0.record.node == report.me && $0.record.state == .removed }
-                    }
-                if ring.isFormed, !ring.isChanging, !status.isRingChanging, !isLate, isDone(status) { return }
-                let line = ChangeProgress(status, ring).line
-                if line != last {
-                    last = line
-                    moved = clock.now
-                    if !self.isQuiet { StandardStreams.writeError("\(what): \(line)") }
-                }
-            } else if hasAskedNodeLeft {
-                // Done: the client could reach only the leaving node, through its admin socket, and that node has
-                // stopped.
-                return
-            }
-            guard clock.now - moved < stallTimeout else {
-                throw CommandFailure(
-                    .quorumMissed,
-                    "'\(what)' has made no progress for \(stallTimeout.components.seconds) "
-                        + "s\(last.isEmpty ? "" : " (\(last))"). It continues in the background. "
-                        + "Check it with 'gyre status'.",
-                    mayHaveHappened: true
-                )
-            }
-            try await Task.sleep(for: Self.pollInterval)
-        }
-    }
-}
-
 /// Prints the outcome of a membership request as text or JSON.
 private func announce(_ text: String, json: Bool, _ fields: [(String, JSONText)]) {
     if json { StandardStreams.writeLine(JSONText.object(fields).line) } else { StandardStreams.writeLine(text) }
 }
 
 /// Prints the outcome of a removal or replacement, including any partitions that were lost with the node.
-private func announce(_ text: String, lost: LastCopies?, json: Bool, _ fields: [(String, JSONText)]) {
+private func announce(
+    _ text: String, lost: LastCopies?, atRisk: PartitionsAtRisk, json: Bool, _ fields: [(String, JSONText)]
+) {
     announce(
         text + (lost.map { "; \($0.outcome)" } ?? ""), json: json,
-        fields + [("partitions_lost", .integer(Int64(lost?.partitions ?? 0)))])
+        fields + [
+            ("partitions_lost", .integer(Int64(lost?.partitions ?? 0))),
+            ("partitions_at_risk", .integer(Int64(atRisk.count))),
+        ])
 }
 
 /// Lists the joining nodes, or admits a node that is waiting to join.
@@ -92,6 +40,7 @@ struct JoinCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Argument(help: "Name or node ID of the waiting node. Omit it to list the joining nodes.") var name: String?
     @Flag(help: "Wait until the node has received its share of the data.") var wait = false
+    @OptionGroup var space: SpaceFlag
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -103,10 +52,16 @@ struct JoinCommand: AsyncParsableCommand {
                 }
                 // Get the note first, so that a failure of its status request ends the command before the join begins.
                 let note = try await Self.strictnessNote(client)
+                let record = try await client.member(name)
+                if record.isHeld { try self.space.check(try await client.rings().space(adding: [record])) }
                 try await client.change(.join(name))
                 if let note { StandardStreams.writeError("note: \(note)") }
                 if self.wait {
-                    try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("join \(name)") { status in
+                    var waiter = ChangeWaiter(client: client, isQuiet: self.cluster.json)
+                    waiter.isCanceled = {
+                        $0.ownRecord(of: record.node).map { $0.isHeld && $0.state == .joining } ?? false
+                    }
+                    try await waiter.wait("join \(name)") { status in
                         status.members.contains { $0.name == name && $0.state == .normal }
                     }
                 }
@@ -123,7 +78,7 @@ struct JoinCommand: AsyncParsableCommand {
                 joining.isEmpty ? "no node is joining" : "joining: \(joining.joined(separator: " "))")
             for record in status.members where record.state == .joining && record.isHeld {
                 StandardStreams.writeLine(
-                    "\(record.name) was started with --hold; admit it with: gyre join \(record.node)")
+                    "\(record.name) is on hold; admit it with: gyre join \(record.node)")
             }
             let seed = status.members.first { $0.state == .normal && $0.liveness != .dead }?.address.description
             StandardStreams.writeLine(
@@ -160,14 +115,20 @@ struct LeaveCommand: AsyncParsableCommand {
     @Argument(help: "Name or node ID of the node.") var name: String
     @Flag(help: "Show progress and wait until the node has left.") var wait = false
     @Flag(help: "Proceed even if fewer than N nodes would remain (N is the number of replicas).") var force = false
+    @OptionGroup var space: SpaceFlag
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            let node = try await client.member(self.name).node
+            let record = try await client.member(self.name)
+            let node = record.node
+            if record.state == .normal, record.liveness != .dead {
+                try self.space.check(try await client.rings().space(removing: [node]))
+            }
             try await client.change(.leave(self.name), isForced: self.force)
             if self.wait {
-                try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("leave \(self.name)") {
-                    status in
+                var waiter = ChangeWaiter(client: client, isQuiet: self.cluster.json)
+                waiter.isCanceled = { $0.ownRecord(of: node)?.state == .normal }
+                try await waiter.wait("leave \(self.name)") { status in
                     status.members.first { $0.node == node }?.state == .removed
                 }
             }
@@ -188,7 +149,11 @@ struct RemoveCommand: AsyncParsableCommand {
             the command reports how many and requires --force. All nodes are checked before any is removed.
 
             Nothing is rebuilt while another node is down. The command names such nodes. Start them, or remove \
-            them too.
+            them too. If that node will be back later, use 'gyre replace' instead, which copies the data at once. \
+            This is no longer possible after a removal.
+
+            If a partition loses W or more owners, its keys may revert to older values. The command then prints a \
+            warning, and --json counts these partitions in 'partitions_at_risk'.
 
             For a node that is still running, use 'gyre leave', which moves its data first. A removed node cannot \
             rejoin with its old data. To use the machine again, start it with an empty data directory.
@@ -210,12 +175,24 @@ struct RemoveCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await self.cluster.withClient { client in
+            let skipped = try await client.removedAlready(among: self.names)
+            // If no other name remains, looking one up reports the earlier removal as an error.
+            let names = skipped.count == self.names.count ? self.names : self.names.filter { !skipped.contains($0) }
             var nodes: Set<NodeID> = []
-            for name in self.names { nodes.insert(try await client.member(name).node) }
-            let lost = try await client.remove(self.names, isForced: self.force)
+            for name in names { nodes.insert(try await client.member(name).node) }
+            let rings = try await client.rings()
+            let atRisk = rings.partitionsAtRisk(without: nodes.sorted())
+            let space = try rings.space(removing: nodes.sorted())
+            let lost = try await client.remove(names, isForced: self.force)
+            warn(of: skipped.map { "\($0) was already removed" } + [atRisk.warning, space.warning])
             try await RemovalWaiter(client: client, removed: nodes).wait()
-            var text = RebuildSummary.removal(of: self.names)
+            var text = RebuildSummary.removal(of: names)
             var rebuild = await Self.rebuild(client)
+            if rebuild?.obstacle != nil {
+                StandardStreams.writeError(
+                    "note: if another node is permanently lost, prefer 'gyre replace' for it, which copies its data "
+                        + "even while other nodes are down")
+            }
             if self.wait {
                 if let obstacle = rebuild?.obstacle { StandardStreams.writeError("\(text), but \(obstacle)") }
                 try await self.waitForRebuild(of: nodes, client)
@@ -225,11 +202,12 @@ struct RemoveCommand: AsyncParsableCommand {
                 text += ", but \(obstacle)"
             }
             let fields: [(String, JSONText)] = [
-                ("node", .text(self.names[0])), ("nodes", .list(self.names.map(JSONText.text))),
+                ("node", .text(names[0])), ("nodes", .list(names.map(JSONText.text))),
                 ("done", .bool(self.wait)),
             ]
             announce(
-                text, lost: lost, json: self.cluster.json, fields + (rebuild?.fields ?? RebuildSummary.unknownFields))
+                text, lost: lost, atRisk: atRisk, json: self.cluster.json,
+                fields + (rebuild?.fields ?? RebuildSummary.unknownFields))
         }
     }
 
@@ -262,6 +240,10 @@ struct ReplaceCommand: AsyncParsableCommand {
 
             If the old node is down, it is removed permanently and the new node copies the data from the other \
             replicas. If the old node is running, it hands over its data and stops.
+
+            If another node is down too, the new node copies the data from the running replicas at once. The \
+            replacement is complete when the other node is back, replaced or removed. This needs more than half of \
+            the nodes to be up.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -275,10 +257,15 @@ struct ReplaceCommand: AsyncParsableCommand {
             let oldRecord = try await client.member(self.old)
             let old = oldRecord.node
             let new = try await client.member(self.new).node
-            let lost = try await client.replace(self.old, with: self.new, isForced: self.force)
-            if oldRecord.liveness == .dead { try await RemovalWaiter(client: client, removed: [old]).wait() }
+            let replacement = try await client.replace(self.old, with: self.new, isForced: self.force)
+            warn(of: [replacement.atRisk.warning, replacement.space.warning])
+            if oldRecord.liveness == .dead, !replacement.isTakeover {
+                try await RemovalWaiter(client: client, removed: [old]).wait()
+            }
             if self.wait {
-                try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("replace \(self.old)") {
+                var waiter = ChangeWaiter(client: client, isQuiet: self.cluster.json)
+                waiter.isCanceled = { $0.ownRecord(of: new).map { $0.isHeld && $0.state == .joining } ?? false }
+                try await waiter.wait("replace \(self.old)") {
                     status in
                     status.members.first { $0.node == old }?.state == .removed
                         && status.members.first { $0.node == new }?.state == .normal
@@ -287,7 +274,7 @@ struct ReplaceCommand: AsyncParsableCommand {
             announce(
                 self.wait
                     ? "\(self.new) has replaced \(self.old)" : "\(self.new) is replacing \(self.old)",
-                lost: lost, json: self.cluster.json,
+                lost: replacement.lost, atRisk: replacement.atRisk, json: self.cluster.json,
                 [("old", .text(self.old)), ("new", .text(self.new)), ("done", .bool(self.wait))])
         }
     }

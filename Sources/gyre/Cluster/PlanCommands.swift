@@ -1,5 +1,6 @@
 import ArgumentParser
 import GyreClient
+import GyreMessages
 import GyreReports
 
 /// Shows the data that a membership change would move and its risks, without applying it.
@@ -14,7 +15,8 @@ struct PlanCommand: AsyncParsableCommand {
               gyre plan leave n3 leave n4
               gyre plan replicas 3
 
-            With --json, 'waiting_for' lists the nodes that are down and would block the change.
+            FREE AFTER is a node's free disk space after it has fetched its new partitions, and before it deletes \
+            any. With --json, 'waiting_for' lists the nodes that are down and would block the change.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -60,7 +62,8 @@ struct PlanCommand: AsyncParsableCommand {
 
     private func showProgress(_ client: GyreClient) async throws {
         let status = try await client.gatherStatus()
-        let line = ChangeProgress(status, try await client.ringReport()).line
+        let progress = ChangeProgress(status, try await client.ringReport())
+        let line = ([progress.line] + progress.obstacles).joined(separator: "; ")
         let note = StrictnessSummary(status).note
         if self.cluster.json {
             let fields: [(String, JSONText)] = [("progress", .text(line)), ("notes", JSONText(notes: note))]
@@ -77,8 +80,12 @@ struct PlanCommand: AsyncParsableCommand {
         for link in plan.links { table.add([link.from, link.to, String(link.partitions), byteText(link.bytes)]) }
         var shares = TextTable([
             .init("NODE"), .init("SHARE NOW", isNumber: true), .init("SHARE AFTER", isNumber: true),
+            .init("FREE AFTER", isNumber: true),
         ])
-        for share in plan.shares { shares.add([share.name, percentText(share.before), percentText(share.after)]) }
+        for share in plan.shares {
+            let free = share.freeBytesAfter.map(byteText) ?? "-"
+            shares.add([share.name, percentText(share.before), percentText(share.after), free])
+        }
         let summary = [
             "\(byteText(plan.bytes)) to move, in about \(Int(plan.seconds.rounded(.up))) s",
             plan.awaited.isEmpty
@@ -89,15 +96,18 @@ struct PlanCommand: AsyncParsableCommand {
                 + "\(plan.belowDuring) during the change, \(plan.belowAfter) after it",
             "partitions with two replicas in the same zone after the change: \(plan.zonesShared)",
             note.map { "note: \($0)" },
-            "to apply this plan, run: gyre commit \(plan.hash)",
         ].compactMap { $0 }
-        return table.lines + [""] + shares.lines + [shareLegend, ""] + summary
+        // The hash stays the last word, because scripts read it from there.
+        let flag = plan.space.tooSmall.isEmpty || plan.onlyRemoves ? "" : "--ignore-space "
+        return table.lines + [""] + shares.lines + [shareLegend, ""] + summary + plan.warnings.map { "warning: \($0)" }
+            + ["to apply this plan, run: gyre commit \(flag)\(plan.hash)"]
     }
 
     private static func json(_ plan: RingPlan, note: String?) -> JSONText {
         let shares = plan.shares.map { share in
             JSONText.object([
                 ("name", .text(share.name)), ("share", .number(share.before)), ("share_after", .number(share.after)),
+                ("disk_free_bytes_after", share.freeBytesAfter.map(JSONText.unsigned) ?? .null),
             ])
         }
         return .object([
@@ -107,6 +117,8 @@ struct PlanCommand: AsyncParsableCommand {
             ("below_n_during", .integer(Int64(plan.belowDuring))), ("below_n_after", .integer(Int64(plan.belowAfter))),
             ("zones_shared_after", .integer(Int64(plan.zonesShared))), ("nodes", .list(shares)),
             ("notes", JSONText(notes: note)), ("waiting_for", .list(plan.awaited.map(JSONText.text))),
+            ("partitions_at_risk", .integer(Int64(plan.atRisk.count))),
+            ("warnings", .list(plan.warnings.map(JSONText.text))),
             (
                 "links",
                 .list(
@@ -121,6 +133,18 @@ struct PlanCommand: AsyncParsableCommand {
     }
 }
 
+extension RingPlan {
+    fileprivate var warnings: [String] {
+        var warnings = [self.space.warning, self.atRisk.warning, self.unevenShares.text].compactMap { $0 }
+        if !self.awaited.isEmpty, let removal = self.actions.first(where: { $0 == .remove($0.name) }) {
+            warnings.append(
+                "to copy the data of \(removal.name) while another node is down, start a new node with --hold and run "
+                    + "'gyre replace \(removal.name) --with NEW' instead, which is not possible after the removal")
+        }
+        return warnings
+    }
+}
+
 /// Applies a plan.
 struct CommitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -128,10 +152,14 @@ struct CommitCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @Argument(help: "The plan hash from the last line of 'gyre plan'.") var hash: String
+    @OptionGroup var space: SpaceFlag
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            let removed = try await client.commit(self.hash)
+            let plan = try await client.plan(hash: self.hash)
+            if !plan.onlyRemoves { try self.space.check(plan.space) }
+            let removed = try await client.commit(plan)
+            warn(of: [plan.onlyRemoves ? plan.space.warning : nil, plan.atRisk.warning])
             if !removed.isEmpty { try await RemovalWaiter(client: client, removed: removed).wait() }
             StandardStreams.writeLine(
                 self.cluster.json

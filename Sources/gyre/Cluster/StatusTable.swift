@@ -71,10 +71,11 @@ extension StatusSummary {
         let whole = table(Self.columns, isShort: false)
         let notes: [String?] = [
             self.clusterID.map { "cluster ID \($0)" }, self.regions.text, self.versions, self.staleSettings,
-            self.transactions, self.strictness.text, self.strictness.note.map { "note: \($0)" }, self.deletions,
-            self.openness,
+            self.transactions, self.strictness.text,
         ]
-        let versions = notes.compactMap { $0 } + self.backups.lines
+        let versions =
+            (notes + self.notes.map { "note: \($0)" } + [self.deletions, self.openness]).compactMap { $0 }
+            + self.backups.lines
         guard let width = StandardStreams.columns else {
             return whole + versions + [self.problems.isEmpty ? "healthy" : self.problems.joined(separator: "; ")]
         }

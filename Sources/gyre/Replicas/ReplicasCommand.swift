@@ -23,6 +23,7 @@ struct ReplicasCommand: AsyncParsableCommand {
     @Flag(help: "Apply the plan without asking for confirmation.") var yes = false
     @Flag(help: "Show progress and wait until the change is complete.") var wait = false
     @Flag(help: "Proceed even if the plan reports a risk.") var force = false
+    @OptionGroup var space: SpaceFlag
 
     private static func count(_ words: ArraySlice<String>) throws -> Int {
         guard words.count == 1, let count = words.first.flatMap({ Int($0) }), ReplicasChange.counts.contains(count)
@@ -41,8 +42,9 @@ struct ReplicasCommand: AsyncParsableCommand {
         if json { return StandardStreams.writeLine(plan.json(note: note).line) }
         guard plan.before.replicas != count else { return StandardStreams.writeLine("N is already \(count)") }
         for line in plan.lines(note: note) { StandardStreams.writeLine(line) }
+        let flag = !plan.staleReads.isEmpty ? " --force" : plan.space.tooSmall.isEmpty ? "" : " --ignore-space"
         StandardStreams.writeLine(
-            "to apply this plan, run: gyre replicas \(count)\(plan.risks.isEmpty ? "" : " --force")")
+            "to apply this plan, run: gyre replicas \(count)\(flag)")
     }
 
     /// Returns a note if the Redis databases will not be strict after `plan`. That can happen when N falls below the
@@ -69,7 +71,8 @@ struct ReplicasCommand: AsyncParsableCommand {
             }
             guard !self.wait || today == count else {
                 throw CommandFailure(
-                    .quorumMissed, "N is \(today) instead of \(count), because another client changed it concurrently",
+                    .quorumMissed,
+                    "N is \(today) instead of \(count), because the change was canceled or another client changed N",
                     mayHaveHappened: true)
             }
             let isDone = self.wait || plan == nil && today == count
@@ -98,9 +101,10 @@ struct ReplicasCommand: AsyncParsableCommand {
     }
 
     private func confirm(_ plan: ReplicasPlan) throws {
-        if let risk = plan.risks.first, !self.force {
+        if let risk = plan.staleReads.first, !self.force {
             throw CommandFailure(.usage, "nothing was changed: \(risk). To proceed anyway, add --force.")
         }
+        if !self.force { try self.space.check(plan.space) }
         if self.yes { return }
         guard isatty(STDIN_FILENO) == 1, !self.cluster.json else {
             throw CommandFailure(.usage, "nothing was changed; to apply the plan, add --yes")
@@ -124,13 +128,16 @@ struct ReplicasCommand: AsyncParsableCommand {
 }
 
 extension ReplicasPlan {
+    private var risks: [String] { self.staleReads + [self.space.warning].compactMap { $0 } }
+
     fileprivate func lines(note: String?) -> [String] {
         var table = TextTable(
-            [.init("NODE")] + ["PARTITIONS", "AFTER", "TO FETCH", "TO FREE"].map { .init($0, isNumber: true) })
+            [.init("NODE")]
+                + ["PARTITIONS", "AFTER", "TO FETCH", "TO FREE", "FREE AFTER"].map { .init($0, isNumber: true) })
         for share in self.shares {
             table.add([
                 share.name, String(share.before), String(share.after), byteText(share.bytesFetched),
-                byteText(share.bytesFreed),
+                byteText(share.bytesFreed), share.freeBytesAfter.map(byteText) ?? "-",
             ])
         }
         let (before, after) = (self.before, self.after)
@@ -167,6 +174,7 @@ extension ReplicasPlan {
                 ("name", .text(share.name)), ("partitions", .integer(Int64(share.before))),
                 ("partitions_after", .integer(Int64(share.after))), ("bytes_fetched", .unsigned(share.bytesFetched)),
                 ("bytes_freed", .unsigned(share.bytesFreed)),
+                ("disk_free_bytes_after", share.freeBytesAfter.map(JSONText.unsigned) ?? .null),
             ])
         }
         return .object([

@@ -35,8 +35,8 @@ struct SimulateCommand: AsyncParsableCommand {
         help: """
             Faults to inject: all, none, or a comma-separated list of network, crash, power, clock, disk, membership, \
             replicas, upgrade, slow-disk, hung-disk, slow-link, repeated-pause, absence and, with --workload strict \
-            or backup, pause. The value 'addresses', which must be used alone, simulates two clusters that reuse each other's \
-            addresses.
+            or backup, pause. Two values must be used alone: 'addresses' simulates two clusters that reuse each \
+            other's addresses, and 'marks' simulates only the messages that commit or cancel a ring change.
             """)
     var faults = "all"
 
@@ -108,6 +108,9 @@ struct SimulateCommand: AsyncParsableCommand {
             throw ValidationError("with --regions, --nodes must be between \(small.lowerBound) and \(small.upperBound)")
         }
         guard self.schedule == nil else { return try self.validateSchedule(options) }
+        if options.faults.contains(.marks) || options.plantedBug?.isOfMarks ?? false {
+            return try self.validateMarks(options)
+        }
         try self.validateWorkload(options)
         guard options.faults.contains(.addresses) else {
             if options.plantedBug?.isOfIdentity ?? false {
@@ -122,6 +125,18 @@ struct SimulateCommand: AsyncParsableCommand {
                 "--faults addresses chooses its own clusters and faults, so it cannot be used with other "
                     + "faults, --nodes, --format or --regions"
             )
+        }
+    }
+
+    private func validateMarks(_ options: SimulationOptions) throws {
+        guard options.faults.contains(.marks) else {
+            throw ValidationError("this --plant value requires --faults marks")
+        }
+        guard options.faults.count == 1, self.nodes == nil, self.format == nil, self.regions == 1, self.traceKey == nil,
+            self.scenario == nil, options.workload == .mixed, options.plantedBug?.isOfMarks ?? true
+        else {
+            throw ValidationError(
+                "--faults marks can be used only with --seed, --seeds, --time, --json and its own --plant values")
         }
     }
 
@@ -354,6 +369,8 @@ struct SimulateCommand: AsyncParsableCommand {
                 "ring change steps not covered: \(unmet.isEmpty ? "none" : unmet.joined(separator: ", "))")
             StandardStreams.writeLine(
                 "ring change steps without a crash: \(uncrashed.isEmpty ? "none" : uncrashed.joined(separator: ", "))")
+            let uncanceled = batch.uncanceledSteps.isEmpty ? "none" : batch.uncanceledSteps.joined(separator: ", ")
+            StandardStreams.writeLine("ring change steps without a cancellation: \(uncanceled)")
         }
     }
 

@@ -6,6 +6,8 @@ extension ExitCode {
     static let notFound = ExitCode(1)
     /// `gyre status --check` found a problem. Most monitoring systems treat this code as a warning.
     static let notHealthy = ExitCode(1)
+    /// `gyre can-stop` found that the node cannot stop, or `gyre cancel` came too late.
+    static let refusedByCluster = ExitCode(1)
     /// After an import or a restore, the cluster lacks some of the source's data.
     static let different = ExitCode(1)
     /// Too few replicas responded in time.

@@ -66,7 +66,7 @@ def test_remove_and_status_name_the_node_that_blocks_the_rebuild(cluster):
     assert said == sentence + "\n"
     assert sentence in status["problems"] and status["rebuild_waiting_for"] == ["n5"]
 
-    assert "n4 was already removed" in nodes[0].gyre("remove", "n4", "n5", code=64).stderr
+    assert "n4 was already removed" in nodes[0].gyre("remove", "n4", code=64).stderr
     assert states(nodes[0])["n5"] == "down"
 
     (node_id,) = [member["node"] for member in status["nodes"] if member["name"] == "n4"]
@@ -75,6 +75,7 @@ def test_remove_and_status_name_the_node_that_blocks_the_rebuild(cluster):
         "nodes": [node_id],
         "done": False,
         "partitions_lost": 0,
+        "partitions_at_risk": 0,
         "partitions_lacking_replicas": lacking,
         "rebuild_waiting_for": ["n5"],
     }

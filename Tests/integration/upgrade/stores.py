@@ -9,7 +9,7 @@ from harness.cli import ROOT
 
 RECORDINGS = ROOT / "Tests/upgrade"
 # The newest format that a data directory takes automatically.
-DISK_FORMAT = 23
+DISK_FORMAT = 28
 BALLOTS_FORMAT = 20
 LARGE_VALUES_FORMAT = 22
 

@@ -282,7 +282,7 @@ def test_new_cluster_has_the_newest_format_when_it_serves_its_first_request(clus
 
 def test_format_25_cluster_keeps_its_values_and_its_disk_format(cluster):
     recorded_format = disk_format(extract("format25", cluster.directory))
-    nodes = cluster(0, partitions=8)
+    nodes = cluster(0, partitions=8, hold_format="on")
     for name in "n1", "n2", "n3":
         nodes.add(data=cluster.directory / name, wait=False)
     nodes.wait_until_healthy()
@@ -318,3 +318,16 @@ def test_format_26_trees_are_used_and_then_survive_a_crash(cluster):
     assert counters()["checkpoints_refused"] == 0
     check_every_type(node.client())
     assert disk_format(data) == DISK_FORMAT
+
+
+def test_format_27_ring_change_is_finished_by_its_own_rules(cluster):
+    extract("format27", cluster.directory)
+    nodes = cluster(0, partitions=8)
+    for name in "n1", "n3":
+        nodes.add(name, data=cluster.directory / name, wait=False)
+    until(lambda: any("ring cannot change" in problem for problem in nodes[0].json("status")["problems"]), "the change waits for n2")
+    assert "cannot cancel a ring change" in nodes[0].gyre("cancel", code=64).stderr
+    nodes.add("n2", data=cluster.directory / "n2", wait=False)
+    assert nodes[1].wait_for_exit() == 0
+    until(lambda: {disk_format(node.data) for node in nodes.running} == {DISK_FORMAT}, "the nodes have adopted the new format")
+    check_every_type(nodes[2].client())
