@@ -85,6 +85,14 @@ groups:
           summary: "{{ $labels.instance }} has replaced damaged files of its store"
           description: Check the disk. When 'gyre status' reports no problem, delete the damaged-N directories in the data directory, which ends this alert.
 
+      - alert: GyreStopBlocked
+        expr: gyre_stopping > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is waiting to stop, because too few other replicas are available"
+          description: Run 'gyre can-stop' on the node, and bring back the nodes that it names. In Kubernetes, the node stops after 59 minutes regardless.
+
       - alert: GyreDiskSlow
         expr: rate(gyre_storage_stalls_total[5m]) > 0
         for: 10m

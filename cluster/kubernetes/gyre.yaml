@@ -60,8 +60,8 @@ spec:
       # Service links would set variables such as GYRE_SERVICE_HOST, and Gyre uses the GYRE_ prefix for its settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # Covers the preStop sleep below, plus 8 seconds for a graceful shutdown.
-      terminationGracePeriodSeconds: 50
+      # The preStop hook below waits for up to 59 minutes, which leaves time for a graceful shutdown.
+      terminationGracePeriodSeconds: 3600
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -84,7 +84,7 @@ spec:
             matchLabels: { app: gyre }
       containers:
         - name: gyre
-          image: gyre:0.24.0
+          image: gyre:0.25.0
           command: [/usr/bin/gyre, serve]
           env:
             - name: GYRE_NAME
@@ -116,22 +116,26 @@ spec:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
             failureThreshold: 1800
+            terminationGracePeriodSeconds: 50
           # Checks only that the process is alive. It also passes while a node rebuilds its data or waits for other nodes.
           livenessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A degraded node fails only this probe, because a restart does not repair a disk or a network.
+            # A node that hangs must not wait for its turn.
+            terminationGracePeriodSeconds: 50
+          # A degraded node fails only this probe, because a restart does not repair a disk or a network. So does
+          # a node that has lost its volume or is leaving, so that the disruption budget does not count it as a replica.
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: "/readyz?replica", port: http }
             periodSeconds: 2
             timeoutSeconds: 2
           lifecycle:
-            # During this sleep, new clients are routed to other pods, and the previously restarted node receives the
-            # writes that it missed. The stopping node remains a cluster member. minReadySeconds is not an alternative,
-            # because 'kubectl drain' ignores it, as do rolling updates of Parallel pods before Kubernetes 1.34.
-            preStop: { sleep: { seconds: 30 } }
+            # The hook waits for 30 seconds, in which new clients are routed to other pods and the previously restarted
+            # node receives the writes that it missed. It then waits until the node can stop without making requests
+            # fail. This holds up a rollout, because Kubernetes replaces Parallel pods even while another one is down.
+            preStop: { exec: { command: [/usr/bin/gyre, can-stop, --wait] } }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -7,6 +7,7 @@ tests:
     input_series:
       - { series: 'gyre_unavailable_total{instance="a"}', values: "0x150" }
       - { series: 'gyre_writes_unknown_total{instance="a"}', values: "0+1x150" }
+      - { series: 'gyre_stopping{instance="a"}', values: "1x150" }
       - { series: 'gyre_hints_refused_total{instance="a"}', values: "0+1x150" }
       - { series: 'gyre_disk_full_refusals_total{instance="a"}', values: "0+1x150" }
       - { series: 'gyre_members{job="gyre",instance="a",state="down"}', values: "1x150" }
@@ -39,6 +40,7 @@ tests:
           - { labels: '{alertname="GyreDiskDamaged"}', value: 1 }
           - { labels: '{alertname="GyreStoreIncomplete"}', value: 1 }
           - { labels: '{alertname="GyreStoreWasRepaired"}', value: 1 }
+          - { labels: '{alertname="GyreStopBlocked"}', value: 1 }
           - { labels: '{alertname="GyreDiskSlow"}', value: 1 }
           - { labels: '{alertname="GyreLoopLate"}', value: 1 }
           - { labels: '{alertname="GyreSiblingsPileUp"}', value: 1 }

@@ -83,8 +83,8 @@ class Kubelet:
         return pod
 
     def delete(self, name, how=signal.SIGTERM):
-        """Removes a pod from the service, and returns its exit code. It must exit within the manifest's grace period."""
-        return self.pods.pop(name).stop(how, self.spec["terminationGracePeriodSeconds"])
+        """Removes a pod from the service, and returns its exit code. It must exit within the shortest grace period."""
+        return self.pods.pop(name).stop(how, self.container["livenessProbe"]["terminationGracePeriodSeconds"])
 
     def run_backup(self, secret):
         """Runs the pod of the CronJob once, with these variables in its secret."""

@@ -42,9 +42,11 @@ def test_backup_pod_is_not_selected_as_a_node():
     assert load_backup_pod()["metadata"]["labels"]["app"] != load_stateful_set()["spec"]["selector"]["matchLabels"]["app"]
 
 
-def test_manifest_leaves_30_seconds_between_restarts():
+def test_grace_period_outlasts_the_pre_stop_hook():
     spec = load_stateful_set()["spec"]["template"]["spec"]
-    assert 30 <= spec["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"] <= spec["terminationGracePeriodSeconds"] - 10
+    assert spec["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][1:] == ["can-stop", "--wait"]
+    wait_max = re.search(r"maximum time to wait\.\s+\(default:\s+(\d+)s\)", gyre("can-stop", "--help").stdout)[1]
+    assert int(wait_max) + 30 <= spec["terminationGracePeriodSeconds"]
 
 
 def wait_until_healthy(kubelet, count):
@@ -164,6 +166,7 @@ def test_secure_component_passes_its_probes_and_accepts_a_first_user_and_the_bac
     assert first.http("/metrics", scheme="HTTPS")[0] == 401
     assert "gyre_" in first.execute(add_user.removeprefix("kubectl exec gyre-0 -- ")).stdout
     until(lambda: first.execute("gyre status --check", code=None).code == 0, "a pod sees a healthy cluster")
+    assert first.execute("gyre can-stop --wait --delay 1ms").stdout == "gyre-0 can stop\n"
     # An import from a pipe needs a writable TMPDIR.
     first.execute("gyre import - --format jsonl --bucket piped", input='{"key":"k","value":"imported"}\n')
     assert first.execute("gyre get --bucket piped k").stdout.strip() == "imported"
