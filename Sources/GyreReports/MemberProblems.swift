@@ -76,7 +76,8 @@ struct MemberProblems {
             return "\(new.record.name) is rebuilding \(data)"
                 + (names.isEmpty
                     ? ""
-                    : ", and cannot finish until \(names) \(othersDown.count == 1 ? "is" : "are") back, replaced or removed")
+                    : ", and cannot finish until \(names) \(othersDown.count == 1 ? "is" : "are") back, replaced or removed; "
+                        + "until then, keys that these nodes share may be unavailable")
         }
         if let successor = self.successor(of: row) {
             guard self.rows.count(where: { $0.isLost && $0.record.state.ownsRanges }) < self.replicas else {

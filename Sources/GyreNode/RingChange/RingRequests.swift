@@ -61,6 +61,18 @@ extension Node {
         self.announceLocalRecord()
     }
 
+    /// Whether the change in progress carries out a request that this node has withdrawn. Its proposer may have been
+    /// unreachable while `gyre cancel` ran, so the node has to cancel such a change itself.
+    var isChangeUnwanted: Bool {
+        guard self.ringState.isCancelable, !self.ringState.isCanceling, self.ringState.stage(of: self.me) == .knows,
+            let next = self.ringChange.nextRing
+        else { return false }
+        let isOwner = self.baseOwners.contains { $0.node == self.me }
+        let isFutureOwner = next.members.contains { $0.node == self.me }
+        return isOwner
+            ? !isFutureOwner && self.membership.me.state == .normal : isFutureOwner && self.membership.me.isHeld
+    }
+
     private mutating func pass(_ request: RingRequest, to subject: NodeID, _ target: ReplyTarget, timeout: TimeSpan) {
         guard self.isReachable(subject), target.mayForward else {
             let reason =

@@ -288,6 +288,7 @@ extension Node {
     /// Makes this node's next move in the change, if it is ready for it.
     private mutating func continueChange() {
         let state = self.ringChange.state
+        if self.ringChange.staged == state, self.isChangeUnwanted { self.cancelChange() }
         guard let next = state.next, self.ringChange.staged == state,
             let move = self.ringChange.progress.move(of: self.me, isSynced: self.isSynced),
             !move.isAcknowledgment || self.mayMark(next)

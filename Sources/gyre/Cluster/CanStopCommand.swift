@@ -16,11 +16,12 @@ struct CanStopCommand: AsyncParsableCommand {
         discussion: """
             The answer is yes if every partition of the node keeps enough other owners: the largest of R, W and a \
             majority, but at most N - 1. Owners that are down, degraded, rebuilding or about to stop do not count. \
-            Partitions that already lack a quorum are ignored. The command does not stop the node.
+            Partitions with too few running owners for a quorum are ignored. The command does not stop the node.
 
             With --wait, the node announces that it is about to stop, so that several nodes take turns. The command \
             waits for --delay, and then until the answer is yes or all running nodes are about to stop. Use it as \
-            the preStop hook of a Kubernetes pod.
+            the preStop hook of a Kubernetes pod. The announcement lasts until \(StoppingNotice.seconds) seconds after \
+            the command ends.
 
             The exit code is 0 if the node can stop, 1 if it cannot, and 69 if no node responds or, with --wait, \
             the node itself does not.

@@ -10,11 +10,12 @@ struct CancelCommand: AsyncParsableCommand {
         commandName: "cancel",
         abstract: "Cancel a join, a leave, a replacement or a change of N.",
         discussion: """
-            Joining nodes are put on hold, leaving nodes stay, and the current owners keep their partitions. A removal \
-            cannot be undone, and changed weights and zones are applied again.
+            Joining nodes are put on hold, leaving nodes stay, and the current owners keep their partitions. The \
+            removal or replacement of a node that is down cannot be canceled. Changed weights and zones are applied \
+            again automatically.
 
-            A change can be canceled until the new owners have all their data. Every node that takes part in it must \
-            be up, or be removed.
+            A change can be canceled until the new owners have all their data. Once it has begun, every node that \
+            takes part in it must be up, or be removed.
 
             The exit code is 0 if the change was canceled or none was in progress, 1 if it was too late, and 2 if \
             the cancellation is not complete after 30 seconds.

@@ -243,7 +243,7 @@ struct ReplaceCommand: AsyncParsableCommand {
 
             If another node is down too, the new node copies the data from the running replicas at once. The \
             replacement is complete when the other node is back, replaced or removed. This needs more than half of \
-            the nodes to be up.
+            the nodes to be up. If the old node returns first, it keeps its position.
             """)
 
     @OptionGroup var cluster: ClusterOptions

@@ -118,8 +118,10 @@ struct ReplicasCommand: AsyncParsableCommand {
     /// Waits until every owner has finished the ring change and handed over the partitions that it no longer owns.
     private func awaitEnd(_ count: Int, _ client: GyreClient) async throws {
         try await ChangeWaiter(client: client, isQuiet: self.cluster.json).wait("replicas \(count)") { status in
-            !status.isRingChanging && status.agreesOnRing
-                && status.reports.allSatisfy { report in
+            guard !status.isRingChanging, status.agreesOnRing else { return false }
+            let isCanceled = status.reports.allSatisfy { Int($0.replicas) != count }
+            return isCanceled
+                || status.reports.allSatisfy { report in
                     Transfer(report).partitionsLeft == 0
                         && report.ringOwners.allSatisfy { status.report(of: $0.record.node) != nil }
                 }

@@ -84,6 +84,22 @@ def test_a_leave_is_withdrawn_before_it_starts_but_not_after_the_ring_has_change
     assert_kept(nodes[0])
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("delay", [0.15, 0.2, 0.25, 0.3, 0.35])
+def test_a_canceled_join_stays_canceled_when_its_frozen_proposer_resumes(cluster, delay):
+    nodes = cluster(4)
+    assert set(nodes[0].client().pipeline([["SET", key, key] for key in KEYS])) == {"OK"}
+    proposer, other = sorted(nodes, key=lambda node: members(node)[node.name]["id"])[:2]
+    add_held_node(nodes)
+    other.gyre("join", "n5", admin=True)
+    time.sleep(delay)
+    proposer.pause()
+    is_too_late = other.gyre("cancel", admin=True, code=None).code == 1
+    proposer.resume()
+    time.sleep(4)
+    assert (members(other)["n5"]["share"] > 0) == is_too_late
+
+
 def test_a_dead_node_is_replaced_while_another_is_down(cluster):
     nodes = start(cluster, 5)
     owned = members(nodes[0])["n4"]["keys"]
