@@ -27,11 +27,12 @@ final class ConnectionPool: Sendable {
     private let tls: TLSClient?
     private let idle = Mutex<[Idle]>([])
 
-    init(address: Endpoint, settings: S3Settings) throws(S3Error) {
+    init(address: Endpoint, caBundlePath: String?, connectTimeout: TimeAmount, stallTimeout: TimeAmount) throws(S3Error)
+    {
         self.address = address
-        self.connectTimeout = settings.connectTimeout
-        self.stallTimeout = settings.stallTimeout
-        self.tls = try Self.makeTLS(for: address, caBundlePath: settings.caBundlePath)
+        self.connectTimeout = connectTimeout
+        self.stallTimeout = stallTimeout
+        self.tls = try Self.makeTLS(for: address, caBundlePath: caBundlePath)
     }
 
     deinit {
@@ -39,10 +40,10 @@ final class ConnectionPool: Sendable {
     }
 
     /// Sends the request and waits for the reply, whatever its status.
-    func send(_ request: S3Request, head: HTTPRequestHead) throws(RequestFailure) -> Reply {
+    func send(_ transfer: Transfer, head: HTTPRequestHead) throws(RequestFailure) -> Reply {
         if let channel = self.takeIdle() {
             do throws(RequestFailure) {
-                return try self.wait(for: Self.loop.flatSubmit { Self.start(request, head: head, on: channel) })
+                return try self.wait(for: Self.loop.flatSubmit { Self.start(transfer, head: head, on: channel) })
             } catch {
                 // The server may close an idle connection at any time, so retry on a new one without counting an
                 // attempt.
@@ -51,7 +52,7 @@ final class ConnectionPool: Sendable {
         }
         // Starting on the event loop ensures that `ExchangeHandler` sees every error of the new connection.
         let outcome = Self.loop.flatSubmit {
-            self.connect().flatMap { channel in Self.start(request, head: head, on: channel) }
+            self.connect().flatMap { channel in Self.start(transfer, head: head, on: channel) }
         }
         return try self.wait(for: outcome)
     }
@@ -107,12 +108,12 @@ final class ConnectionPool: Sendable {
     }
 
     private static func start(
-        _ request: S3Request, head: HTTPRequestHead, on channel: any Channel
+        _ transfer: Transfer, head: HTTPRequestHead, on channel: any Channel
     ) -> EventLoopFuture<ExchangeHandler.Outcome> {
         let promise = channel.eventLoop.makePromise(of: ExchangeHandler.Outcome.self)
         // A closed channel has no handlers.
         if let handler = try? channel.pipeline.syncOperations.handler(type: ExchangeHandler.self) {
-            handler.start(request, head: head, promise: promise)
+            handler.start(transfer, head: head, promise: promise)
         } else {
             promise.fail(ExchangeHandler.closedBeforeReply)
         }

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// The address of an S3 service or of one bucket.
+/// The address of a service or of one bucket.
 struct Endpoint: Equatable, Sendable, CustomStringConvertible {
     private static let bytesMax = 1_024
 
@@ -19,9 +19,19 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
 
     var description: String { (self.usesTLS ? "https://" : "http://") + self.authority + self.path }
 
-    static func amazon(region: String) -> Endpoint {
+    static func amazon(service: String = "s3", region: String) -> Endpoint {
         let domain = region.hasPrefix("cn-") ? "amazonaws.com.cn" : "amazonaws.com"
-        return Endpoint(usesTLS: true, host: "s3.\(region).\(domain)", port: 443, path: "")
+        return Endpoint(usesTLS: true, host: "\(service).\(region).\(domain)", port: 443, path: "")
+    }
+
+    var isAmazon: Bool { self.host.hasSuffix(".amazonaws.com") || self.host.hasSuffix(".amazonaws.com.cn") }
+
+    /// Parses the first of these environment variables that is set.
+    static func parse(firstOf names: [String], in variables: [String: String]) throws(S3Error) -> Endpoint? {
+        for name in names {
+            if let text = variables[name] { return try self.parse(text, name: name) }
+        }
+        return nil
     }
 
     /// Parses the value of the environment variable `name`. An error never repeats the value, which may contain a password.

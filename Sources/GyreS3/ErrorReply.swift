@@ -1,12 +1,12 @@
 import NIOCore
 import NIOHTTP1
 
-/// A reply with an error status, and what it means for the operator.
+/// A reply with an error status or an error document, and what it means for the operator.
 struct ErrorReply {
-    private static let quotedBytesMax = 300
-    private static let transientCodes: Set<String> = [
-        "SlowDown", "RequestTimeout", "InternalError", "ServiceUnavailable", "OperationAborted", "IncompleteBody",
-        "BadDigest", "XAmzContentSHA256Mismatch",
+    private static let tokenCodes = ["ExpiredToken", "ExpiredTokenException", "InvalidToken", "TokenRefreshRequired"]
+    private static let noRetentionCodes = [
+        "NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError", "InvalidBucketObjectLockConfiguration",
+        "NotImplemented",
     ]
     private static let fullCodes: Set<String> = [
         "QuotaExceeded", "InsufficientCapacity", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded",
@@ -15,18 +15,35 @@ struct ErrorReply {
     private let head: HTTPResponseHead
     private let request: S3Request
     private let settings: S3Settings
+    private let credentials: Credentials
     /// Nil if the body is not an S3 error document.
     private let document: XMLNode?
 
-    init(_ reply: Reply, to request: S3Request, settings: S3Settings) {
-        let root = XMLNode.parse(reply.body)
+    init(_ reply: Reply, to request: S3Request, settings: S3Settings, credentials: Credentials) {
+        let root = reply.document
         self.head = reply.head
         self.request = request
         self.settings = settings
+        self.credentials = credentials
         self.document = root?.name == "Error" ? root : nil
     }
 
     var failure: RequestFailure {
+        var failure = self.diagnosis
+        // Some stores forget a temporary key when it expires.
+        failure.needsNewCredentials = Self.tokenCodes.contains(self.code) || self.code == "InvalidAccessKeyId"
+        return failure
+    }
+
+    /// Whether this is how a store answers GetObjectRetention if the object has no retention, the bucket has no Object
+    /// Lock, or the store does not implement the call.
+    var meansNoRetention: Bool {
+        guard case .getRetention = self.request.operation, self.status >= 400 else { return false }
+        if self.status == 405 || self.status == 501 || Self.noRetentionCodes.contains(self.code) { return true }
+        return self.code == "InvalidRequest" && (self.message.isEmpty || self.message.lowercased().contains("lock"))
+    }
+
+    private var diagnosis: RequestFailure {
         if self.isFull {
             return self.explain(.full, "the store is full", "raise the bucket's quota or delete old backups")
         }
@@ -42,14 +59,37 @@ struct ErrorReply {
         if self.code == "InvalidObjectState" {
             return self.explain(.other, "the object is archived", "restore it from its archive storage class first")
         }
+        if self.code.hasPrefix("KMS.") {
+            let advice = "check that the KMS key exists, is enabled, and is in the bucket's region"
+            return self.explain(.settings, "the store cannot use the KMS key", advice)
+        }
         guard self.status == 401 || self.status == 403 else {
             return self.explain(.other, "the store refused the request", "check the store's log and documentation")
         }
-        var advice = "check that AWS_ACCESS_KEY_ID has the permission \(self.request.permission)"
-        if case .get = self.request.operation {
-            advice += "; without s3:ListBucket, a missing object also gives this error"
+        return self.explain(.denied, "access is denied", self.permissionAdvice)
+    }
+
+    /// The name of the source of the credentials, or nil if they are in the environment.
+    private var sourceName: String? {
+        let source = self.settings.credentials.source
+        return source is StaticKeys ? nil : source.name
+    }
+
+    private var permissionAdvice: String {
+        let holder = self.sourceName.map { "the key from \($0)" } ?? "AWS_ACCESS_KEY_ID"
+        let advice = "check that \(holder) has the permission \(self.request.permission)"
+        switch self.request.operation {
+        case .get where self.message.contains("kms:"):
+            return advice + ", and kms:Decrypt for the object's KMS key"
+        case .get:
+            return advice + "; without s3:ListBucket, a missing object also gives this error"
+        case .put where self.request.kmsKey == nil:
+            return advice + "; if the bucket's policy requires encryption with a KMS key, pass --s3-kms-key"
+        case .put:
+            return advice + " and kms:GenerateDataKey, and that the bucket's policy accepts this KMS key"
+        case .list, .delete, .getRetention, .putRetention:
+            return advice
         }
-        return self.explain(.denied, "access is denied", advice)
     }
 
     private var status: UInt { self.head.status.code }
@@ -66,9 +106,9 @@ struct ErrorReply {
         self.status == 507 || Self.fullCodes.contains(self.code) || self.isDenied(saying: "quota is reached")
     }
 
+    /// An error document with a success status counts as a server error, whatever its code.
     private var isTransient: Bool {
-        let isServerError = (500...599).contains(self.status) && self.status != 501 && self.status != 505
-        return isServerError || self.status == 408 || self.status == 429 || Self.transientCodes.contains(self.code)
+        (200...299).contains(self.status) || RetryRule.isTransient(status: self.status, code: self.code)
     }
 
     /// The failure for a missing bucket, a wrong region or a redirect; nil for other replies. Redirects are not
@@ -92,18 +132,22 @@ struct ErrorReply {
             .settings, "the store rejected the request's scope", "check AWS_REGION and AWS_ACCESS_KEY_ID")
     }
 
+    private var sourceAdvice: String? {
+        self.sourceName.map { "check that the credentials from \($0) are current and are meant for this store" }
+    }
+
     private var credentialFailure: RequestFailure? {
         if self.code == "InvalidAccessKeyId" || self.isDenied(saying: "No such key") {
             let advice = "check AWS_ACCESS_KEY_ID and AWS_ENDPOINT_URL; a temporary key also needs AWS_SESSION_TOKEN"
-            return self.explain(.denied, "the store does not know the access key", advice)
+            return self.explain(.denied, "the store does not know the access key", self.sourceAdvice ?? advice)
         }
         if self.code == "SignatureDoesNotMatch" || self.isDenied(saying: "Invalid signature") {
             let advice = "check AWS_SECRET_ACCESS_KEY, and that no proxy changes the Host header or the path"
-            return self.explain(.denied, "the signature does not match", advice)
+            return self.explain(.denied, "the signature does not match", self.sourceAdvice ?? advice)
         }
-        if ["ExpiredToken", "InvalidToken", "TokenRefreshRequired"].contains(self.code) {
+        if Self.tokenCodes.contains(self.code) {
             let advice = "renew the temporary credentials, including AWS_SESSION_TOKEN"
-            return self.explain(.denied, "the session token is invalid or has expired", advice)
+            return self.explain(.denied, "the session token is invalid or has expired", self.sourceAdvice ?? advice)
         }
         // Garage has no error code for clock skew, so match its message.
         let isTooOld = self.code == "InvalidRequest" && self.message.contains("Date is too old")
@@ -113,17 +157,10 @@ struct ErrorReply {
     }
 
     private func explain(_ kind: S3Error.Kind, _ cause: String, _ advice: String) -> RequestFailure {
-        var details = "HTTP \(self.status)"
-        if let code = self.quote(self.code) { details += " \(code)" }
-        if let message = self.quote(self.message) { details += ": \(message)" }
+        let details = ServerText.details(
+            status: self.status, code: self.code, message: self.message, hiding: self.credentials.secrets)
         return RequestFailure(kind: kind, cause: "\(cause) (\(details))", advice: advice)
     }
 
-    /// Makes text from the server safe to print. Returns nil if it is empty or echoes a credential.
-    private func quote(_ text: String?) -> String? {
-        guard let text, !text.isEmpty, !self.settings.credentials.areEchoed(in: text) else { return nil }
-        let space = UInt8(ascii: " ")
-        let bytes = text.utf8.prefix(Self.quotedBytesMax).map { $0.isASCIIControl || $0 > 0x7F ? space : $0 }
-        return String(decoding: bytes, as: UTF8.self)
-    }
+    private func quote(_ text: String?) -> String? { ServerText.quote(text, hiding: self.credentials.secrets) }
 }

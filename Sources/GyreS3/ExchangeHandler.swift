@@ -16,17 +16,17 @@ final class ExchangeHandler: ChannelInboundHandler {
     }
 
     private final class Exchange {
-        let request: S3Request
+        let transfer: Transfer
         let promise: EventLoopPromise<Outcome>
         var unsent: ByteBuffer
         var reply: Reply?
         var lastProgress = NIODeadline.now()
         var timer: Scheduled<Void>?
 
-        init(request: S3Request, promise: EventLoopPromise<Outcome>) {
-            self.request = request
+        init(transfer: Transfer, promise: EventLoopPromise<Outcome>) {
+            self.transfer = transfer
             self.promise = promise
-            self.unsent = request.payload.bytes
+            self.unsent = transfer.body
         }
     }
 
@@ -46,13 +46,13 @@ final class ExchangeHandler: ChannelInboundHandler {
         return failure
     }
 
-    func start(_ request: S3Request, head: HTTPRequestHead, promise: EventLoopPromise<Outcome>) {
+    func start(_ transfer: Transfer, head: HTTPRequestHead, promise: EventLoopPromise<Outcome>) {
         precondition(self.current == nil, "a connection carries one request at a time")
         guard let context = self.context else {
             promise.fail(Self.closedBeforeReply)
             return
         }
-        let exchange = Exchange(request: request, promise: promise)
+        let exchange = Exchange(transfer: transfer, promise: promise)
         self.current = exchange
         self.watch(exchange)
         context.write(self.wrapOutboundOut(.head(head)), promise: nil)
@@ -74,7 +74,7 @@ final class ExchangeHandler: ChannelInboundHandler {
         do throws(RequestFailure) {
             switch self.unwrapInboundIn(data) {
             case .head(let head):
-                exchange.reply = try Reply(head, to: exchange.request)
+                exchange.reply = try Reply(head, to: exchange.transfer)
             case .body(let chunk):
                 try exchange.reply?.append(chunk)
                 if exchange.reply?.hasSurplus == true { self.finish(exchange) }
@@ -138,7 +138,7 @@ final class ExchangeHandler: ChannelInboundHandler {
             return
         }
         // After a refused upload, the server may not have consumed the body, so the connection is not reused.
-        let isRefusedUpload = !reply.isSuccess && exchange.request.payload.bytes.readableBytes > 0
+        let isRefusedUpload = !reply.isSuccess && exchange.transfer.body.readableBytes > 0
         self.current = nil
         exchange.timer?.cancel()
         if isRefusedUpload || reply.hasSurplus || !reply.head.isKeepAlive { self.close() }

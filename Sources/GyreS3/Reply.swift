@@ -9,25 +9,27 @@ struct Reply: Sendable {
     private(set) var body = ByteBuffer()
     /// True once more has arrived than is needed. The rest need not be read.
     private(set) var hasSurplus = false
+    /// The body as XML, after `parseDocument`. It is nil if the body is not a complete document.
+    private(set) var document: XMLNode?
 
     private var bytesToSkip: UInt64 = 0
     private var bytesMax: Int
     /// Whether bytes beyond `bytesMax` are dropped. Otherwise they are an error.
     private var dropsSurplus = true
 
-    init(_ head: HTTPResponseHead, to request: S3Request) throws(RequestFailure) {
+    init(_ head: HTTPResponseHead, to transfer: Transfer) throws(RequestFailure) {
         self.head = head
         self.bytesMax = Self.errorBytesMax
         guard self.isSuccess else { return }
-        if let range = request.range, head.status.code != 206 {
+        if let range = transfer.range, head.status.code != 206 {
             // The server has ignored the range, and sends the whole object.
             self.bytesToSkip = range.lowerBound
             self.bytesMax = Int(clamping: range.upperBound - range.lowerBound)
             return
         }
-        self.bytesMax = request.replyBytesMax
-        self.dropsSurplus = false
-        guard let length = self.contentLength else { return }
+        self.bytesMax = transfer.replyBytesMax
+        self.dropsSurplus = transfer.dropsSurplus
+        guard !self.dropsSurplus, let length = self.contentLength else { return }
         guard length <= UInt64(self.bytesMax) else {
             throw RequestFailure.tooLarge("the reply", bytesMax: self.bytesMax)
         }
@@ -49,21 +51,52 @@ struct Reply: Sendable {
         self.body.writeImmutableBuffer(ByteBuffer(bytes.prefix(room)))
     }
 
+    /// Parses the body, unless it holds the bytes of an object, which may themselves look like an error document.
+    mutating func parseDocument(answering request: S3Request) {
+        if case .get = request.operation, self.isSuccess { return }
+        self.document = XMLNode.parse(self.body)
+    }
+
+    /// A store that fails after it has sent a success status reports the error in the body.
+    var isError: Bool { !self.isSuccess || self.document?.name == "Error" }
+
     /// Checks that a successful reply is the result of `request`, so that no other web server can pass for a store.
     func check(answers request: S3Request) throws(RequestFailure) {
         precondition(self.isSuccess)
         let status = self.head.status.code
         switch request.operation {
         case .put:
+            try self.checkDocument()
             guard status == 200, self.head.headers.contains(name: "etag") else {
                 throw RequestFailure.notS3("the reply does not confirm the upload with an ETag (HTTP \(status))")
             }
         case .get(let range?) where status == 206:
             try self.checkPart(range)
-        case .get, .list:
-            guard status == 200 else { throw RequestFailure.notS3("the reply has the unexpected status \(status)") }
-        case .delete:
-            return
+        case .get:
+            try self.checkStatus()
+        case .list:
+            try self.checkDocument()
+            try self.checkStatus()
+        case .delete, .putRetention:
+            try self.checkDocument()
+        case .getRetention:
+            // A store that ignores the query returns the object, which can have any contents.
+            let isMarkup = self.body.readableBytesView.first { $0.isASCIIGraphic } == UInt8(ascii: "<")
+            if isMarkup, !self.head.headers.contains(name: "etag") { try self.checkDocument() }
+        }
+    }
+
+    private func checkStatus() throws(RequestFailure) {
+        let status = self.head.status.code
+        guard status == 200 else { throw RequestFailure.notS3("the reply has the unexpected status \(status)") }
+    }
+
+    /// A body that is not XML may be an error document that was cut short, so the request is retried.
+    private func checkDocument() throws(RequestFailure) {
+        guard self.body.readableBytes > 0 else { return }
+        guard let document = self.document, document.name.lowercased() != "html" else {
+            let cause = "the reply is not a complete S3 document (HTTP \(self.head.status.code))"
+            throw RequestFailure.notS3(cause).retried
         }
     }
 

@@ -12,9 +12,25 @@ struct RequestFailure: Error {
     let advice: String
     /// The connection ended before any reply, as it does when the server has just closed it for being idle.
     var isUnanswered = false
+    /// The store rejected the credentials in a way that newer ones may remedy.
+    var needsNewCredentials = false
+    /// Whether the failure is retried even if its kind is not `unreachable`.
+    var isRetried = false
 
     /// Whether another attempt may succeed.
-    var isTransient: Bool { self.kind == .unreachable }
+    var isTransient: Bool { self.kind == .unreachable || self.isRetried }
+
+    /// The same failure, marked as worth another attempt.
+    var retried: RequestFailure {
+        var failure = self
+        failure.isRetried = true
+        return failure
+    }
+
+    func prefixed(with context: String) -> RequestFailure {
+        RequestFailure(
+            kind: self.kind, cause: "\(context): \(self.cause)", advice: self.advice, isRetried: self.isRetried)
+    }
 
     static func network(_ cause: String) -> RequestFailure {
         RequestFailure(

@@ -18,7 +18,9 @@ package final class S3Client: Sendable {
     package init(bucket: String, settings: S3Settings) throws(S3Error) {
         try S3Location.check(bucket: bucket)
         let address = settings.address(ofBucket: bucket)
-        let connections = try ConnectionPool(address: address, settings: settings)
+        let connections = try ConnectionPool(
+            address: address, caBundlePath: settings.caBundlePath, connectTimeout: settings.connectTimeout,
+            stallTimeout: settings.stallTimeout)
         self.bucket = bucket
         self.settings = settings
         self.address = address
@@ -29,7 +31,7 @@ package final class S3Client: Sendable {
     /// - Returns: the object's ETag, without quotes.
     @discardableResult
     package func put(_ key: String, _ body: ByteBuffer) throws(S3Error) -> String? {
-        let request = S3Request(operation: .put(S3Request.Payload(body)), key: key)
+        let request = S3Request(operation: .put(S3Request.Payload(body)), key: key, kmsKey: self.settings.kmsKey)
         guard body.readableBytes <= S3Request.objectBytesMax else {
             throw self.error(.tooLarge("the object", bytesMax: S3Request.objectBytesMax), in: request)
         }
@@ -80,7 +82,7 @@ package final class S3Client: Sendable {
             let reply = try self.perform(request)
             let page: ListingPage
             do throws(RequestFailure) {
-                page = try ListingPage(reply.body, prefix: prefix)
+                page = try ListingPage(reply.document, prefix: prefix)
             } catch {
                 throw self.error(error, in: request)
             }
@@ -109,7 +111,31 @@ package final class S3Client: Sendable {
         }
     }
 
-    /// Returns a successful reply, or status 416 for a range that starts beyond the end of the object.
+    /// Returns nil if the object has no retention, the bucket has no Object Lock, or the store does not implement it.
+    package func retention(of key: String) throws(S3Error) -> S3Retention? {
+        let request = S3Request(operation: .getRetention, key: key)
+        let reply = try self.perform(request)
+        do throws(RequestFailure) {
+            return try S3Retention(reply.document)
+        } catch {
+            throw self.error(error, in: request)
+        }
+    }
+
+    /// Sets the retention of an object. Call it only if `retention(of:)` has returned a retention for this bucket,
+    /// because a store that ignores the query would replace the object with the request's body.
+    package func setRetention(_ retention: S3Retention, of key: String) throws(S3Error) {
+        let request = S3Request(operation: .putRetention(S3Request.Payload(retention.document)), key: key)
+        guard S3Retention.isMode(retention.mode) else {
+            let failure = RequestFailure(
+                kind: .settings, cause: "the retention mode is invalid", advice: "use GOVERNANCE or COMPLIANCE")
+            throw self.error(failure, in: request)
+        }
+        _ = try self.perform(request)
+    }
+
+    /// Returns a successful reply, status 416 for a range that starts beyond the end of the object, or an error reply
+    /// that means that an object has no retention.
     private func perform(_ request: S3Request) throws(S3Error) -> Reply {
         try self.checkKey(of: request)
         var random = SystemRandomNumberGenerator()
@@ -127,11 +153,31 @@ package final class S3Client: Sendable {
         }
     }
 
+    /// Sends the request, and sends it once more if its credentials have expired and the source has newer ones.
     private func attempt(_ request: S3Request) throws(RequestFailure) -> Reply {
-        let head = Signature.signedHead(of: request, at: self.address, settings: self.settings, time: WallTime.current)
-        let reply = try self.connections.send(request, head: head)
+        let credentials = try self.settings.credentials.current()
+        do throws(RequestFailure) {
+            return try self.send(request, credentials: credentials)
+        } catch {
+            guard error.needsNewCredentials else { throw error }
+            let renewed = try self.settings.credentials.replace(credentials)
+            guard renewed.secrets != credentials.secrets else { throw error }
+            return try self.send(request, credentials: renewed)
+        }
+    }
+
+    private func send(_ request: S3Request, credentials: Credentials) throws(RequestFailure) -> Reply {
+        let head = Signature.signedHead(
+            of: request, at: self.address, region: self.settings.region, credentials: credentials,
+            time: WallTime.current)
+        var reply = try self.connections.send(request.transfer, head: head)
         if reply.head.status.code == 416, request.range != nil { return reply }
-        guard reply.isSuccess else { throw ErrorReply(reply, to: request, settings: self.settings).failure }
+        reply.parseDocument(answering: request)
+        if reply.isError {
+            let error = ErrorReply(reply, to: request, settings: self.settings, credentials: credentials)
+            guard error.meansNoRetention else { throw error.failure }
+            return reply
+        }
         try reply.check(answers: request)
         return reply
     }

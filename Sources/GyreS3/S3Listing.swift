@@ -1,18 +1,23 @@
-import NIOCore
-
 /// An object in a listing.
 package struct S3Object: Hashable, Sendable {
     /// The whole key, including the prefix that was listed.
     package let key: String
     package let size: UInt64
     /// The ETag without quotes, which changes when the object is replaced with other bytes; nil if the store lists none.
+    /// It is not an MD5 hash if the object is encrypted with a KMS key.
     package let entityTag: String?
+    /// Nil if the store lists none.
+    package let storageClass: String?
 
-    package init(key: String, size: UInt64, entityTag: String?) {
+    package init(key: String, size: UInt64, entityTag: String?, storageClass: String? = nil) {
         self.key = key
         self.size = size
         self.entityTag = entityTag
+        self.storageClass = storageClass
     }
+
+    /// Whether the object's storage class requires a restore request before the object can be read.
+    package var isArchived: Bool { self.storageClass == "GLACIER" || self.storageClass == "DEEP_ARCHIVE" }
 
     /// Returns the ETag without quotes, because some stores quote it in headers but not in listings.
     static func entityTag(in text: String?) -> String? {
@@ -35,8 +40,8 @@ struct ListingPage {
     private(set) var continuationToken: String?
 
     /// Parses a page. Throws if it may be incomplete, because callers would delete the files of a backup that it omits.
-    init(_ body: ByteBuffer, prefix: String) throws(RequestFailure) {
-        guard let root = XMLNode.parse(body), root.name == "ListBucketResult" else {
+    init(_ document: XMLNode?, prefix: String) throws(RequestFailure) {
+        guard let root = document, root.name == "ListBucketResult" else {
             throw RequestFailure.notS3("the reply is not a bucket listing")
         }
         // A store that ignores encoding-type omits this element.
@@ -47,8 +52,9 @@ struct ListingPage {
                     throw RequestFailure.notS3("the listing has an object without a size")
                 }
                 let key = try Self.key(child["Key"], isEncoded: isEncoded, prefix: prefix)
+                let tag = S3Object.entityTag(in: child["ETag"])
                 self.entries.objects.append(
-                    S3Object(key: key, size: size, entityTag: S3Object.entityTag(in: child["ETag"])))
+                    S3Object(key: key, size: size, entityTag: tag, storageClass: child["StorageClass"]))
             } else if child.name == "CommonPrefixes" {
                 self.entries.prefixes.append(try Self.key(child["Prefix"], isEncoded: isEncoded, prefix: prefix))
             }

@@ -10,6 +10,8 @@ struct S3Request: Sendable {
         case get(range: Range<UInt64>?)
         case list(query: [String: String])
         case delete
+        case getRetention
+        case putRetention(Payload)
     }
 
     /// The body of an upload. Its hashes are computed once for all attempts.
@@ -40,15 +42,19 @@ struct S3Request: Sendable {
     static let objectBytesMax = 1 << 30
     /// The maximum size of a page of a listing. A page has at most 1,000 keys, and encoding can triple their length.
     static let pageBytesMax = 8 << 20
+    /// How much of a reply to GetObjectRetention is read. A store that ignores the query sends the whole object.
+    static let retentionBytesMax = 64 << 10
 
     let operation: Operation
     /// The object's key, or the prefix of a listing.
     let key: String
+    /// The KMS key that encrypts an upload.
+    var kmsKey: String?
 
     var method: HTTPMethod {
         switch self.operation {
-        case .put: .PUT
-        case .get, .list: .GET
+        case .put, .putRetention: .PUT
+        case .get, .list, .getRetention: .GET
         case .delete: .DELETE
         }
     }
@@ -60,6 +66,8 @@ struct S3Request: Sendable {
         case .get: "read"
         case .list: "list"
         case .delete: "delete"
+        case .getRetention: "read the retention of"
+        case .putRetention: "set the retention of"
         }
     }
 
@@ -70,12 +78,16 @@ struct S3Request: Sendable {
         case .get: "s3:GetObject"
         case .list: "s3:ListBucket"
         case .delete: "s3:DeleteObject"
+        case .getRetention: "s3:GetObjectRetention"
+        case .putRetention: "s3:PutObjectRetention"
         }
     }
 
     var payload: Payload {
-        guard case .put(let payload) = self.operation else { return Payload.empty }
-        return payload
+        switch self.operation {
+        case .put(let payload), .putRetention(let payload): payload
+        case .get, .list, .delete, .getRetention: Payload.empty
+        }
     }
 
     var range: Range<UInt64>? {
@@ -83,23 +95,39 @@ struct S3Request: Sendable {
         return range
     }
 
-    /// The limit on the body of a successful reply.
-    var replyBytesMax: Int {
-        guard case .get = self.operation else { return Self.pageBytesMax }
-        return Self.objectBytesMax
+    var transfer: Transfer {
+        switch self.operation {
+        case .get(let range): Transfer(range: range, replyBytesMax: Self.objectBytesMax)
+        case .getRetention: Transfer(replyBytesMax: Self.retentionBytesMax, dropsSurplus: true)
+        case .put, .putRetention, .list, .delete: Transfer(body: self.payload.bytes, replyBytesMax: Self.pageBytesMax)
+        }
     }
 
     /// The query in canonical form: encoded, and sorted by name.
     var query: String {
-        guard case .list(let parameters) = self.operation else { return "" }
-        let sorted = parameters.sorted { $0.key < $1.key }
-        return sorted.map { "\($0.key)=\(URIEncoding.encode($0.value))" }.joined(separator: "&")
+        switch self.operation {
+        case .list(let parameters):
+            let sorted = parameters.sorted { $0.key < $1.key }
+            return sorted.map { "\($0.key)=\(URIEncoding.encode($0.value))" }.joined(separator: "&")
+        case .getRetention, .putRetention:
+            return "retention="
+        case .put, .get, .delete:
+            return ""
+        }
     }
 
     /// The headers that depend on the operation, with names in lower case.
     var headers: [String: String] {
         if case .put(let payload) = self.operation {
-            return ["content-md5": payload.md5, "content-type": "application/octet-stream"]
+            var headers = ["content-md5": payload.md5, "content-type": "application/octet-stream"]
+            if let kmsKey = self.kmsKey {
+                headers["x-amz-server-side-encryption"] = "aws:kms"
+                headers["x-amz-server-side-encryption-aws-kms-key-id"] = kmsKey
+            }
+            return headers
+        }
+        if case .putRetention(let payload) = self.operation {
+            return ["content-md5": payload.md5, "content-type": "application/xml"]
         }
         guard let range = self.range else { return [:] }
         precondition(!range.isEmpty, "HTTP cannot express an empty range")

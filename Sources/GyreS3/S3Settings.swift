@@ -4,8 +4,12 @@ import NIOCore
 package struct S3Settings: Sendable {
     static let attemptsDefault = 6
     static let attemptsMax = 100
+    private static let regionDefault = "us-east-1"
+    private static let kmsKeyBytesMax = 2_048
 
-    let credentials: Credentials
+    /// Shared by all copies of these settings.
+    let credentials: CredentialCache
+    let kmsKey: String?
     let region: String
     /// Nil for Amazon S3.
     let customEndpoint: Endpoint?
@@ -24,17 +28,34 @@ package struct S3Settings: Sendable {
     var listingPagesMax = 10_000
 
     /// An empty variable counts as unset. An error names the variable, but never repeats its value.
-    package init(environment: [String: String]) throws(S3Error) {
+    /// It may read the files of a profile, but opens no connection.
+    package init(environment: [String: String], options: S3Options = S3Options()) throws(S3Error) {
         let variables = environment.filter { !$0.value.isEmpty }
-        self.credentials = try Credentials(environment: variables)
-        self.region = try Self.parseRegion(variables)
-        self.customEndpoint = try Self.parseEndpoint(variables)
+        let chosenRegion = try Self.parseRegion(variables)
+        let source = try CredentialChain.choose(
+            variables, region: chosenRegion ?? Self.regionDefault, usesInstanceRole: options.usesInstanceRole)
+        if chosenRegion == nil, let profile = source as? Profile, let region = profile.region {
+            try Self.check(region: region, name: "the region of \(profile.name)")
+            self.region = region
+        } else {
+            self.region = chosenRegion ?? Self.regionDefault
+        }
+        if let key = options.kmsKey { try Self.check(kmsKey: key) }
+        self.credentials = CredentialCache(source: source)
+        self.kmsKey = options.kmsKey
+        self.customEndpoint = try Endpoint.parse(firstOf: ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"], in: variables)
         self.caBundlePath = variables["AWS_CA_BUNDLE"]
         self.attempts = try Self.parseAttempts(variables)
     }
 
     /// The URL of the service, without a bucket. It contains no secrets.
     package var endpoint: String { (self.customEndpoint ?? Endpoint.amazon(region: self.region)).description }
+
+    /// The normalized URL of the service, or nil for Amazon S3, whichever of its hosts is used.
+    package var customEndpointName: String? {
+        guard let endpoint = self.customEndpoint, !endpoint.isAmazon else { return nil }
+        return endpoint.description
+    }
 
     /// The endpoint for `bucket`. Amazon S3 uses virtual-hosted addressing where possible, and other stores use
     /// path-style addressing.
@@ -50,22 +71,27 @@ package struct S3Settings: Sendable {
         return address
     }
 
-    private static func parseRegion(_ variables: [String: String]) throws(S3Error) -> String {
+    private static func parseRegion(_ variables: [String: String]) throws(S3Error) -> String? {
         for name in ["AWS_REGION", "AWS_DEFAULT_REGION"] {
             guard let region = variables[name] else { continue }
-            guard region.utf8.count <= 63, region.isAlphanumeric(or: "-_") else {
-                throw S3Error.settings("\(name) is not the name of a region, such as eu-west-1")
-            }
+            try self.check(region: region, name: name)
             return region
         }
-        return "us-east-1"
+        return nil
     }
 
-    private static func parseEndpoint(_ variables: [String: String]) throws(S3Error) -> Endpoint? {
-        for name in ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"] {
-            if let text = variables[name] { return try Endpoint.parse(text, name: name) }
+    private static func check(region: String, name: String) throws(S3Error) {
+        guard region.utf8.count <= 63, region.isAlphanumeric(or: "-_") else {
+            throw S3Error.settings("\(name) is not the name of a region, such as eu-west-1")
         }
-        return nil
+    }
+
+    private static func check(kmsKey: String) throws(S3Error) {
+        guard (1...self.kmsKeyBytesMax).contains(kmsKey.utf8.count), kmsKey.utf8.allSatisfy(\.isASCIIGraphic) else {
+            throw S3Error.settings(
+                "--s3-kms-key must be the ID, ARN or alias of a KMS key: 1 to \(self.kmsKeyBytesMax) ASCII characters"
+                    + " without spaces")
+        }
     }
 
     private static func parseAttempts(_ variables: [String: String]) throws(S3Error) -> Int {

@@ -36,6 +36,9 @@ enum URIEncoding {
 extension UInt8 {
     var isASCIIControl: Bool { self < 0x20 || self == 0x7F }
 
+    /// True for a printable ASCII character other than the space.
+    var isASCIIGraphic: Bool { (0x21...0x7E).contains(self) }
+
     var isASCIIAlphanumeric: Bool {
         switch self {
         case UInt8(ascii: "0")...UInt8(ascii: "9"): true

@@ -14,8 +14,11 @@ struct XMLNode: Sendable {
 
     var text: String { String(decoding: self.content, as: UTF8.self) }
 
+    /// The first child with this name.
+    func child(_ name: String) -> XMLNode? { self.children.first { $0.name == name } }
+
     /// The text of the first child with this name.
-    subscript(name: String) -> String? { self.children.first { $0.name == name }?.text }
+    subscript(name: String) -> String? { self.child(name)?.text }
 
     /// Returns the root element, or nil if the document is malformed or incomplete.
     static func parse(_ document: ByteBuffer) -> XMLNode? {

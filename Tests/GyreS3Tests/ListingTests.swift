@@ -59,7 +59,8 @@ import Testing
         ]
         for page in pages {
             let store = try MockStore([page])
-            let error = try #require(failure { try store.use { try $0.list(prefix: "p/") } }, "\(page.pieces)")
+            let error = try #require(
+                failure { try store.use(attempts: 1) { try $0.list(prefix: "p/") } }, "\(page.pieces)")
             #expect(error.kind == .other)
             #expect(error.description.hasPrefix("cannot list s3://backups/p/ at \(store.endpoint): "))
         }

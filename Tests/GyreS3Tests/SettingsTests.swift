@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test func missingCredentialsAreNamed() throws {
-        let both = try #require(failure { try S3Settings(environment: ["AWS_PROFILE": "default"]) })
+        let both = try #require(failure { try S3Settings(environment: [:]) })
         #expect(both.description.contains("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"))
         let one = try #require(failure { try Example.settings(["AWS_SECRET_ACCESS_KEY": ""]) })
         #expect(one.description.contains("set AWS_SECRET_ACCESS_KEY;"))

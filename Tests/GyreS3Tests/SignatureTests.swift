@@ -13,7 +13,9 @@ import Testing
     ) throws -> HTTPRequestHead {
         let settings = try Example.settings(variables.merging(["AWS_REGION": "eu-west-1"]) { old, _ in old })
         let time = try #require(RFC3339.parse("2026-12-21T07:45:00Z"))
-        return Signature.signedHead(of: request, at: settings.address(ofBucket: bucket), settings: settings, time: time)
+        return Signature.signedHead(
+            of: request, at: settings.address(ofBucket: bucket), region: settings.region,
+            credentials: try settings.credentials.current(), time: time)
     }
 
     private func authorization(_ names: String, _ signature: String) -> [String] {
