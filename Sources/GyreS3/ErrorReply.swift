@@ -57,7 +57,7 @@ struct ErrorReply {
                 .notFound, "the object does not exist", "check the URL and the bucket's lifecycle rules")
         }
         if self.code == "InvalidObjectState" {
-            return self.explain(.other, "the object is archived", "restore it from its archive storage class first")
+            return self.explain(.archived, "the object is archived", "restore it from its archive storage class first")
         }
         if self.code.hasPrefix("KMS.") {
             let advice = "check that the KMS key exists, is enabled, and is in the bucket's region"

@@ -70,6 +70,12 @@ struct Reply: Sendable {
             guard status == 200, self.head.headers.contains(name: "etag") else {
                 throw RequestFailure.notS3("the reply does not confirm the upload with an ETag (HTTP \(status))")
             }
+            let encryption = self.head.headers.first(name: "x-amz-server-side-encryption")
+            guard request.kmsKey == nil || encryption?.hasPrefix("aws:kms") == true else {
+                throw RequestFailure(
+                    kind: .settings, cause: "the store has not confirmed the encryption with the KMS key",
+                    advice: "check that it supports SSE-KMS, or omit --s3-kms-key")
+            }
         case .get(let range?) where status == 206:
             try self.checkPart(range)
         case .get:

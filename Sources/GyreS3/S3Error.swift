@@ -5,6 +5,8 @@ package struct S3Error: Error, CustomStringConvertible {
         case settings
         /// The bucket exists, but the object does not.
         case notFound
+        /// The object is in a storage class from which it cannot be read directly.
+        case archived
         /// The store rejected the credentials, or they lack a permission.
         case denied
         /// The store or the bucket's quota is full.

@@ -4,6 +4,8 @@ import NIOCore
 package struct S3Settings: Sendable {
     static let attemptsDefault = 6
     static let attemptsMax = 100
+    /// The variables that name the endpoint, in order of precedence.
+    package static let endpointVariables = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
     private static let regionDefault = "us-east-1"
     private static let kmsKeyBytesMax = 2_048
 
@@ -43,7 +45,7 @@ package struct S3Settings: Sendable {
         if let key = options.kmsKey { try Self.check(kmsKey: key) }
         self.credentials = CredentialCache(source: source)
         self.kmsKey = options.kmsKey
-        self.customEndpoint = try Endpoint.parse(firstOf: ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"], in: variables)
+        self.customEndpoint = try Endpoint.parse(firstOf: Self.endpointVariables, in: variables)
         self.caBundlePath = variables["AWS_CA_BUNDLE"]
         self.attempts = try Self.parseAttempts(variables)
     }
@@ -51,9 +53,10 @@ package struct S3Settings: Sendable {
     /// The URL of the service, without a bucket. It contains no secrets.
     package var endpoint: String { (self.customEndpoint ?? Endpoint.amazon(region: self.region)).description }
 
-    /// The normalized URL of the service, or nil for Amazon S3, whichever of its hosts is used.
-    package var customEndpointName: String? {
-        guard let endpoint = self.customEndpoint, !endpoint.isAmazon else { return nil }
+    /// The normalized URL of the service. Amazon S3 has one name, because its bucket names are unique across regions.
+    package static func endpointName(environment: [String: String]) throws(S3Error) -> String {
+        let endpoint = try Endpoint.parse(firstOf: self.endpointVariables, in: environment.filter { !$0.value.isEmpty })
+        guard let endpoint, !endpoint.isAmazon else { return "https://s3.amazonaws.com" }
         return endpoint.description
     }
 

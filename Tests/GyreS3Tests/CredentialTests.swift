@@ -55,12 +55,12 @@ import Testing
         #expect(error.description.contains("must start with a slash"))
     }
 
-    @Test func onlyOtherStoresHaveAnEndpointName() throws {
-        func name(_ url: String) throws -> String? {
-            try Example.settings(["AWS_ENDPOINT_URL": url]).customEndpointName
+    @Test func amazonHasOneEndpointName() throws {
+        func name(_ url: String) throws -> String {
+            try S3Settings.endpointName(environment: ["AWS_ENDPOINT_URL": url])
         }
-        #expect(try name("") == nil)
-        #expect(try name("https://s3.eu-west-1.amazonaws.com") == nil)
+        #expect(try name("") == "https://s3.amazonaws.com")
+        #expect(try name("https://s3.eu-west-1.amazonaws.com") == name(""))
         #expect(try name("HTTP://Localhost:80/") == "http://localhost")
     }
 }

@@ -30,7 +30,7 @@ import Testing
     @Test func missingThingsAreToldApart() throws {
         try self.check(.error(404, "NoSuchKey"), .notFound, "the object does not exist")
         try self.check(.error(404, "NoSuchBucket"), .settings, "the bucket does not exist")
-        try self.check(.error(403, "InvalidObjectState"), .other, "the object is archived")
+        try self.check(.error(403, "InvalidObjectState"), .archived, "the object is archived")
         try MockStore([.error(404, "NoSuchKey")]).use { try $0.delete("key") }
     }
 

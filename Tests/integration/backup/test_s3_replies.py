@@ -72,5 +72,13 @@ def test_a_bucket_policy_that_requires_a_kms_key(cluster, bucket, cloud):
     assert invalid.code != 0
     assert "ID, ARN or alias" in invalid.stderr
     assert bucket.sizes() == {}
+    # Garage ignores the key.
+    assert "has not confirmed the encryption" in cloud.with_keys.backup(site, "--s3-kms-key", KMS_KEY, code=74).stderr
+
+    def encrypt(request):
+        status, headers, body = enforce_policy(request) or cloud.gateway.answer(request)
+        return status, headers | {"x-amz-server-side-encryption": "aws:kms"}, body
+
+    cloud.gateway.intercept = encrypt
     cloud.with_keys.backup(site, "--s3-kms-key", KMS_KEY)
     cloud.with_keys.inspect("--verify")
