@@ -227,7 +227,7 @@ let package = Package(
             dependencies: [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreSimulator", "GyreBackup", "GyreSecurity",
-                "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis",
+                "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis", "GyreS3",
                 "CArguments", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments, configuration, histogram,
                 lifecycle,
                 logging,

@@ -3,11 +3,12 @@ package import GyreClient
 import GyreMembership
 import GyreMessages
 import GyreReports
+import GyreS3
 import NIOCore
 
 package struct BackupOptions: Sendable {
-    /// How many of the cluster's backups to keep, or nil to keep all.
-    package var keep: Int?
+    /// Which of the cluster's backups to keep.
+    package var retention = Retention()
     /// Whether the users are included, if the caller may read them.
     package var wantsUsers = true
     /// The age at which the nodes report the last backup to this destination as overdue; nil leaves it unchanged.
@@ -15,6 +16,12 @@ package struct BackupOptions: Sendable {
 
     /// The default options, which include users and remove no older backups.
     package init() {}
+}
+
+/// The error for a backup that is complete, but after which outdated backups could not be removed.
+package struct CleanupFailure: Error, CustomStringConvertible {
+    package let receipt: BackupReceipt
+    package let description: String
 }
 
 /// Copies all keys of a running cluster to a destination, or those that have changed since the last backup.
@@ -40,8 +47,7 @@ package struct Backup: Sendable {
     package func run() async throws -> BackupReceipt {
         do {
             return try await BackupRun.perform(
-                self.client, destination: self.location.canonicalName, needsLease: self.location.isS3,
-                maxAge: self.options.maxAge, self.meter
+                self.client, location: self.location, maxAge: self.options.maxAge, self.meter
             ) { run in
                 try await withTaskExecutorPreference(BlockingExecutor.shared) { try await self.backUp(run) }
             }
@@ -61,7 +67,9 @@ package struct Backup: Sendable {
         }
         let lock = try destination.store.openForWriting()
         defer { withExtendedLifetime(lock) {} }
-        var copy = try await self.copy(to: destination)
+        let locks = ObjectLocks(store: destination.store, meter: self.meter)
+        var (copy, lockSupport) = try await self.copy(to: destination, locks)
+        copy.receipt.kmsKey = self.location.s3Options.kmsKey
         var buckets = ByteWriter()
         try BucketRecord.encode(try await self.client.bucketRecords(), into: &buckets)
         let access = self.options.wantsUsers ? try await UserBackup(of: self.client, self.meter) : nil
@@ -74,6 +82,11 @@ package struct Backup: Sendable {
         try await destination.commit(&receipt, manifest: copy.manifest, buckets: buckets.finish(), users: users) {
             try await run.confirmLease()
         }
+        if lockSupport == .extendable {
+            do { try locks.extend(to: receipt.backup, manifest: copy.manifest) } catch {
+                throw BackupError("backup \(receipt.backup) is stored, but not all of its files are locked: \(error)")
+            }
+        }
         if let caveat = copy.caveat { self.meter.warn("backup \(receipt.backup) may not be consistent: \(caveat)") }
         await run.reportStored(receipt)
         receipt.deletedBackups = try await self.rotate(destination, after: receipt, run)
@@ -81,7 +94,9 @@ package struct Backup: Sendable {
     }
 
     /// Copies the cluster's keys into the data files of a new backup.
-    private func copy(to destination: BackupDestination) async throws -> ClusterCopy.Result {
+    private func copy(to destination: BackupDestination, _ locks: ObjectLocks) async throws -> (
+        ClusterCopy.Result, ObjectLocks.Support
+    ) {
         var restarts = 0
         while true {
             let first = try await self.client.gatherStatus(timeout: .seconds(2))
@@ -92,14 +107,18 @@ package struct Backup: Sendable {
                         + "upgrade its linked regions, or back up to a directory")
             }
             let owner = first.clusterID?.description ?? BackupNames.noOwner
-            let base = BackupBase(destination: destination, owner: owner, meter: self.meter)
+            let base = BackupBase(
+                destination: destination, owner: owner, meter: self.meter, kmsKey: self.location.s3Options.kmsKey)
             let manifest = try base.load(partitionCount: Int(first.reports[0].partitionCount), at: first.clock)
-            let copy = ClusterCopy(
+            var copy = ClusterCopy(
                 client: self.client, destination: destination, clusterID: first.clusterID, base: manifest,
                 meter: self.meter)
             let status = try await self.claimName(in: destination, for: owner, copy)
+            let marker = "\(BackupNames.backup(at: status.clock))/\(BackupNames.marker(of: owner))"
+            let lockSupport = try locks.support(probing: marker)
+            if lockSupport == .fixed { copy.base = Manifest(partitionCount: manifest.partitionCount) }
             do {
-                return try await copy.run(status)
+                return (try await copy.run(status), lockSupport)
             } catch let error as BackupError where error.damagedFile != nil && restarts < Self.restartsMax {
                 base.warn(ofDamage: error)
                 restarts += 1
@@ -126,19 +145,19 @@ package struct Backup: Sendable {
     private func rotate(_ destination: BackupDestination, after receipt: BackupReceipt, _ run: BackupRun) async throws
         -> [String]
     {
-        func report(_ failure: String) throws(BackupError) {
+        func report(_ failure: String) throws(CleanupFailure) {
             let text = "backup \(receipt.backup) is complete, but \(failure)"
-            // Without --keep, the user did not ask for any removal, so this is only a warning.
-            guard self.options.keep == nil else { throw BackupError(text) }
+            // If the user did not ask for any removal, this is only a warning.
+            guard self.options.retention.keepsAll else { throw CleanupFailure(receipt: receipt, description: text) }
             self.meter.warn(text)
         }
         let rotation: Rotation
         do throws(BackupError) {
-            rotation = try Rotation(destination, after: receipt, keep: self.options.keep)
+            rotation = try Rotation(destination, after: receipt, retention: self.options.retention)
         } catch {
             try report(
-                "no old backups or files were removed: \(error). Make that path readable, or move the affected "
-                    + "backup out of \(destination.path).")
+                "no old backups or files were removed: \(error). Make that path readable, or delete the affected "
+                    + "backup if it is no longer needed.")
             return []
         }
         for remark in rotation.remarks { self.meter.warn(remark) }

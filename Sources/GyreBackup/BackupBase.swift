@@ -1,13 +1,18 @@
+import GyreS3
+
 /// The base of an incremental backup: the checkpoint of an interrupted backup if there is one, and otherwise the
 /// cluster's newest backup.
 struct BackupBase {
     let destination: BackupDestination
     let owner: String
     let meter: any BackupMeter
+    /// The KMS key that must have encrypted the files that are reused, if any.
+    var kmsKey: String?
 
     /// Returns the base's manifest without its damaged files, or an empty manifest if there is no base. `now` is the
     /// cluster time.
     func load(partitionCount: Int, at now: UInt64) throws(BackupError) -> Manifest {
+        guard try self.hasWantedKey() else { return Manifest(partitionCount: partitionCount) }
         let present = try self.destination.dataFiles()
         var base = try self.checkpoint(among: present)
         if base == nil { base = try self.newestManifest(upTo: BackupNames.backup(at: now)) }
@@ -32,9 +37,15 @@ struct BackupBase {
             "\(error). Its keys are being copied again. Older backups that need this file cannot be restored.")
     }
 
+    private func hasWantedKey() throws(BackupError) -> Bool {
+        guard let wanted = self.kmsKey else { return true }
+        let newest = try self.destination.newest { $0.owner == self.owner }
+        return newest.map { $0.receipt.kmsKey == wanted } ?? true
+    }
+
     private func checkpoint(among present: [String: StoredFile]) throws(BackupError) -> Manifest? {
         let name = BackupNames.checkpoint(of: self.owner)
-        guard present[name] != nil else { return nil }
+        guard present[name]?.isArchived == false else { return nil }
         let path = BackupNames.path(ofDataFile: name)
         do throws(BackupError) {
             let bytes = try self.destination.store.read(path, range: nil)
@@ -55,7 +66,7 @@ struct BackupBase {
                 return try self.destination.manifest(of: name, receipt)
             } catch {
                 // Skip an unreadable backup, because an older one can serve as the base. `Rotation` reports it.
-                guard !error.isStoreFailure else { throw error }
+                guard !error.isStoreFailure || error.storeFault == .archived else { throw error }
             }
         }
         return nil

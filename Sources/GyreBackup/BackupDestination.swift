@@ -1,4 +1,5 @@
 import GyreBase
+import GyreS3
 import NIOCore
 
 /// The place where backups are kept.
@@ -53,7 +54,7 @@ package struct BackupDestination: Sendable {
                 let receipt = try self.receipt(of: name)
                 if isWanted(receipt) { return (name, receipt) }
             } catch {
-                guard !error.isStoreFailure else { throw error }
+                guard !error.isStoreFailure || error.storeFault == .archived else { throw error }
             }
         }
         return nil
@@ -112,10 +113,14 @@ package struct BackupDestination: Sendable {
     /// All files in the folder of data files, by name.
     func dataFiles() throws(BackupError) -> [String: StoredFile] { try self.store.files(in: BackupNames.files) }
 
-    /// Checks that a data file is unchanged, and returns its current `FileTag`. The file is read and hashed unless its
+    /// Checks that a data file is unchanged and readable, and returns its current `FileTag`. The file is read and hashed unless its
     /// tag still equals `tag`.
     func check(_ file: Manifest.File, tag: FileTag?, in present: [String: StoredFile]) throws(BackupError) -> FileTag? {
         try self.checkSize(of: file, in: present)
+        guard present[file.name]?.isArchived != true else {
+            let path = BackupNames.path(ofDataFile: file.name)
+            throw BackupError("\(self.path)/\(path) is in an archive storage class", damagedFile: path)
+        }
         let found = present[file.name]?.tag
         if found == nil || found != tag { try self.checkHash(of: file) }
         return found

@@ -9,8 +9,11 @@ package struct BackupError: Error, CustomStringConvertible {
     package let description: String
     /// The path in the destination of a file that is missing, truncated or corrupt, if that is the cause.
     private(set) var damagedFile: String?
-    /// Whether an object store failed or refused a request. Such an error does not imply that a backup is damaged.
-    package private(set) var isStoreFailure = false
+    /// How an object store failed or refused a request, if that is the cause.
+    private(set) var storeFault: S3Error.Kind?
+
+    /// Such an error does not imply that a backup is damaged.
+    package var isStoreFailure: Bool { self.storeFault != nil }
 
     package init(_ description: String) { self.description = description }
 
@@ -26,7 +29,7 @@ package struct BackupError: Error, CustomStringConvertible {
     /// Wraps the failure of a request to an object store.
     init(_ error: S3Error) {
         self.description = error.description
-        self.isStoreFailure = true
+        self.storeFault = error.kind
     }
 
     /// Describes the system call on `path` that has just failed, using `errno`. `action` is a verb.

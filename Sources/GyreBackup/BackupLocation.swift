@@ -1,6 +1,7 @@
 import FoundationEssentials
 import GyreClient
-import GyreS3
+import GyreInquiries
+package import GyreS3
 
 /// A destination as the command line gives it: the path of a directory, or `s3://BUCKET/PREFIX`.
 package struct BackupLocation: Sendable {
@@ -10,10 +11,12 @@ package struct BackupLocation: Sendable {
     }
 
     private let kind: Kind
+    let s3Options: S3Options
 
     /// Parses `text` without accessing the destination.
     /// - Throws: `GyreError` for any other URL. The message omits the URL, which may contain a password.
-    package init(_ text: String) throws {
+    package init(_ text: String, s3Options: S3Options = S3Options()) throws {
+        self.s3Options = s3Options
         let location: S3Location?
         do { location = try S3Location(text) } catch { throw GyreError(.badRequest, error.description) }
         if let location {
@@ -34,6 +37,10 @@ package struct BackupLocation: Sendable {
                 .badRequest, "the location of the backups is empty",
                 try: "give the path of a directory, or s3://BUCKET/PREFIX")
         }
+        // Ignoring the key would store the backup without the encryption that was asked for.
+        guard s3Options.kmsKey == nil else {
+            throw GyreError(.badRequest, "--s3-kms-key requires a destination of the form s3://BUCKET/PREFIX")
+        }
         self.kind = .directory(DirectoryStore(text))
     }
 
@@ -46,7 +53,22 @@ package struct BackupLocation: Sendable {
         }
     }
 
-    private static func absolute(_ path: String) -> String {
+    /// The URL of the S3 service, which tells apart two stores that have the same bucket. Nil for a directory, or if the
+    /// variable that names it is invalid.
+    var endpoint: String? {
+        guard self.isS3, let name = try? S3Settings.endpointName(environment: ProcessInfo.processInfo.environment)
+        else {
+            return nil
+        }
+        return BackupNotice.printable(name, bytesMax: BackupNotice.endpointBytesMax)
+    }
+
+    /// Whether an environment variable names the endpoint.
+    var hasExplicitEndpoint: Bool {
+        S3Settings.endpointVariables.contains { ProcessInfo.processInfo.environment[$0]?.isEmpty == false }
+    }
+
+    static func absolute(_ path: String) -> String {
         let whole = path.hasPrefix("/") ? path : "\(FileManager.default.currentDirectoryPath)/\(path)"
         var parts: [Substring] = []
         for part in whole.split(separator: "/") where part != "." {
@@ -57,9 +79,20 @@ package struct BackupLocation: Sendable {
 
     var isS3: Bool { if case .s3 = self.kind { true } else { false } }
 
+    /// Like `open`, but also finds the data files of backups that were moved into a folder of their destination.
+    package func openForReading() throws -> (destination: BackupDestination, backup: String?) {
+        let (destination, backup) = try self.open()
+        switch destination.store {
+        case let store as DirectoryStore:
+            return (BackupDestination(MovedBackups.resolve(store, parent: \.parent)), backup)
+        case let store as S3Store: return (BackupDestination(MovedBackups.resolve(store, parent: \.parent)), backup)
+        default: return (destination, backup)
+        }
+    }
+
     /// Opens the destination. If the location is the folder of one backup, returns the enclosing destination and that
     /// backup's name.
-    package func open() throws -> (destination: BackupDestination, backup: String?) {
+    func open() throws -> (destination: BackupDestination, backup: String?) {
         switch self.kind {
         case .directory(let store):
             let enclosing = store.enclosing
@@ -67,7 +100,7 @@ package struct BackupLocation: Sendable {
         case .s3(let location):
             let client: S3Client
             do throws(S3Error) {
-                let settings = try S3Settings(environment: ProcessInfo.processInfo.environment)
+                let settings = try S3Settings(environment: ProcessInfo.processInfo.environment, options: self.s3Options)
                 client = try S3Client(bucket: location.bucket, settings: settings)
             } catch {
                 throw BackupError(error)

@@ -53,7 +53,13 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     /// The number of attempts needed to take the consistent cut; 0 without a cut, and nil before format 7.
     package var cutAttempts: UInt64?
     private var consistent: Bool?
-    /// The older backups that `--keep` deleted after this backup. This field is not stored in the receipt.
+    /// The cluster's `strict-redis` setting; nil if an older version wrote the backup.
+    package var isRedisStrict: Bool?
+    /// Whether the cluster had at most N nodes, so that Redis databases were strict regardless of that setting.
+    var isStrictBySize: Bool?
+    /// The KMS key with which the store was asked to encrypt the backup's files.
+    var kmsKey: String?
+    /// The older backups that were deleted after this backup. This field is not stored in the receipt.
     package var deletedBackups: [String] = []
 
     /// Whether the backup is proven to be a consistent cut.
@@ -82,6 +88,9 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
         case manifestHash = "manifest_hash"
         case pauseMilliseconds = "pause_ms"
         case cutAttempts = "cut_attempts"
+        case isRedisStrict = "strict_redis"
+        case isStrictBySize = "strict_by_size"
+        case kmsKey = "kms_key"
     }
 
     /// The receipt as JSON, for `--json` and for `receipt.json`.
@@ -96,6 +105,9 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
             ("cut_attempts", self.cutAttempts.map(JSONText.unsigned)),
             ("cluster_id", self.clusterID.map(JSONText.text)),
             ("manifest_hash", self.manifestHash.map(JSONText.text)),
+            ("strict_redis", self.isRedisStrict.map(JSONText.bool)),
+            ("strict_by_size", self.isStrictBySize.map(JSONText.bool)),
+            ("kms_key", self.kmsKey.map(JSONText.text)),
         ]
         return .object(
             [

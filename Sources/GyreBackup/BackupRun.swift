@@ -26,65 +26,79 @@ package final class BackupRun: Sendable {
     private let audience: BackupAudience
     private let path: String
     private let name: String
+    private let endpoint: String?
     private let needsLease: Bool
     private let meter: any BackupMeter
     private let term = Mutex<LeaseTerm?>(nil)
     private let isStored = Atomic<Bool>(false)
 
-    private init(_ audience: BackupAudience, destination: String, needsLease: Bool, _ meter: any BackupMeter) {
+    private init(_ audience: BackupAudience, location: BackupLocation, _ meter: any BackupMeter) {
         self.audience = audience
-        self.path = destination
-        self.name = BackupNotice.name(of: destination)
-        self.needsLease = needsLease
+        self.path = location.canonicalName
+        self.name = BackupNotice.name(of: location.canonicalName)
+        self.endpoint = location.endpoint
+        self.needsLease = location.isS3
         self.meter = meter
     }
 
     /// Runs `body`, which makes the backup and removes old ones, and records its start and result on the nodes.
     /// - Parameters:
     ///   - client: a client of the cluster.
-    ///   - destination: the canonical name of the directory or S3 location.
-    ///   - needsLease: whether the nodes must keep other backups to this destination out.
+    ///   - location: the destination. For S3, the nodes keep other backups to it out.
     ///   - maxAge: the age at which the last backup becomes overdue. Nil leaves the present limit in effect.
     ///   - meter: receives warnings.
     ///   - body: all work that can fail.
-    package static func perform(
-        _ client: GyreClient, destination: String, needsLease: Bool, maxAge: Duration?, _ meter: any BackupMeter,
+    static func perform(
+        _ client: GyreClient, location: BackupLocation, maxAge: Duration?, _ meter: any BackupMeter,
         _ body: @escaping @Sendable (BackupRun) async throws -> BackupReceipt
     ) async throws -> BackupReceipt {
         let status = try await client.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
-        let run = BackupRun(BackupAudience(client, status), destination: destination, needsLease: needsLease, meter)
+        let run = BackupRun(BackupAudience(client, status), location: location, meter)
         let maxAgeMilliseconds = maxAge.map { max(1, Self.milliseconds(in: $0)) }
         let receipt: BackupReceipt
         do {
-            if needsLease { try await run.acquireLease(maxAgeMilliseconds: maxAgeMilliseconds) }
+            if run.needsLease { try await run.acquireLease(maxAgeMilliseconds: maxAgeMilliseconds) }
             await run.reportStart(maxAgeMilliseconds: maxAgeMilliseconds)
             receipt = try await run.supervise(body)
         } catch let busy as Busy {
             // Report no failure to the nodes, because the backup that holds the lease reports its own result.
             throw busy.error
+        } catch let failure as CleanupFailure {
+            await Task { await run.reportResult(of: failure.receipt, cleanupFailure: failure) }.value
+            throw failure
         } catch {
             let cause: any Error = Task.isCancelled ? BackupError("the backup was interrupted") : error
             // The results are sent from new tasks, because a canceled task sends nothing.
             await Task { await run.reportFailure(cause, maxAgeMilliseconds: maxAgeMilliseconds) }.value
             throw error
         }
-        await Task { await run.reportSuccess() }.value
+        await Task { await run.reportResult(of: receipt, cleanupFailure: nil) }.value
         return receipt
     }
 
     /// Makes all nodes forget a destination's backup results and its `--max-age` setting.
-    package static func forget(_ client: GyreClient, destination: String) async throws {
+    package static func forget(_ client: GyreClient, location: BackupLocation) async throws {
         let status = try await client.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
         let audience = BackupAudience(client, status)
-        let name = BackupNotice.name(of: destination)
+        let name = BackupNotice.name(of: location.canonicalName)
         let known = try ClusterAnswers(await audience.ask(BackupsQuestion()))
-        guard BackupSummary(known.answers.map(\.answer)).records.contains(where: { $0.destination == name }) else {
+        let all = BackupSummary(known.answers.map(\.answer)).records.filter { $0.location == name }
+        var chosen = all.filter { $0.endpoint == nil || $0.endpoint == location.endpoint }
+        if chosen.isEmpty, all.count == 1, !location.hasExplicitEndpoint { chosen = all }
+        guard !all.isEmpty else {
             throw GyreError(
                 .badRequest, "no backup to \(name) is recorded",
                 try: "run 'gyre status --json', which lists the destinations under \"backups\"")
         }
-        // It is enough that one node accepts this, because the nodes exchange their backup status.
-        _ = try ClusterAnswers(await audience.ask(BackupNotice(.forget, destination: name, run: 0)))
+        guard !chosen.isEmpty else {
+            throw GyreError(
+                .badRequest, "backups to \(name) are recorded only for \(someOf(all.compactMap(\.endpoint)))",
+                try: "set AWS_ENDPOINT_URL to the endpoint that is no longer used")
+        }
+        for record in chosen {
+            // It is enough that one node accepts this, because the nodes exchange their backup status.
+            _ = try ClusterAnswers(await audience.ask(BackupNotice(.forget, destination: record.destination, run: 0)))
+        }
     }
 
     /// Returns only if no other backup can be admitted to the destination for the next seven seconds.
@@ -105,7 +119,9 @@ package final class BackupRun: Sendable {
     }
 
     private func notice(_ event: BackupNotice.Event) -> BackupNotice {
-        BackupNotice(event, destination: self.name, run: self.id)
+        var notice = BackupNotice(event, destination: self.name, run: self.id)
+        notice.endpoint = self.endpoint
+        return notice
     }
 
     // MARK: - The lease
@@ -259,24 +275,37 @@ package final class BackupRun: Sendable {
         self.meter.warn("the backup is complete, but could not be recorded for 'gyre jobs': \(error.message)")
     }
 
-    private func reportSuccess() async {
+    /// Reports a stored backup. Only a consistent one counts as a success, and a failed cleanup is reported after it.
+    private func reportResult(of receipt: BackupReceipt, cleanupFailure: CleanupFailure?) async {
+        if receipt.isConsistent { await self.deliver(self.notice(.succeeded)) }
+        guard !receipt.isConsistent || cleanupFailure != nil else { return }
+        var notice = self.notice(.failed)
+        notice.elapsedMilliseconds = Self.milliseconds(in: self.elapsed)
+        notice.defect = receipt.isConsistent ? .cleanup : .inconsistent
+        notice.reason = self.reason(cleanupFailure?.description ?? "backup \(receipt.backup) may not be consistent")
+        await self.deliver(notice)
+    }
+
+    private func deliver(_ notice: BackupNotice) async {
         var failure: GyreError?
         for _ in 0..<Self.reportsMax {
-            failure = Self.failure(ofAll: await self.audience.ask(self.notice(.succeeded)))
+            failure = Self.failure(ofAll: await self.audience.ask(notice))
             guard failure?.isTemporary == true else { break }
         }
         guard let failure else { return }
-        self.meter.warn("the backup is complete, but no node has recorded its success: \(failure.message)")
+        self.meter.warn("the backup is complete, but no node has recorded its result: \(failure.message)")
+    }
+
+    /// An error may quote a part of `path` that `name` omits, so its text is sent only if the two are equal.
+    private func reason(_ text: String) -> String? {
+        self.name == self.path ? BackupNotice.printable(text, bytesMax: BackupNotice.reasonBytesMax) : nil
     }
 
     private func reportFailure(_ error: any Error, maxAgeMilliseconds: UInt64?) async {
         var notice = self.notice(.failed)
         notice.maxAgeMilliseconds = maxAgeMilliseconds
         notice.elapsedMilliseconds = Self.milliseconds(in: self.elapsed)
-        // The error may quote a part of `path` that `name` omits, so its text is sent only if the two are equal.
-        if self.name == self.path {
-            notice.reason = BackupNotice.printable("\(error)", bytesMax: BackupNotice.reasonBytesMax)
-        }
+        notice.reason = self.reason("\(error)")
         // If this notice is lost, the run counts as interrupted, which is also a failure.
         _ = await self.audience.ask(notice)
     }

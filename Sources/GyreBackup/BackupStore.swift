@@ -1,9 +1,10 @@
 import GyreBase
+import GyreS3
 import NIOCore
 
 /// The storage behind a destination: a local directory or a prefix in an S3 bucket.
 ///
-/// A store has one level of folders, and a file is named `FOLDER/NAME`. All calls block, and are safe from any thread.
+/// A file is named `FOLDER/NAME`. All calls block, and are safe from any thread.
 protocol BackupStore: Sendable {
     /// The path or URL, for messages.
     var path: String { get }
@@ -18,6 +19,9 @@ protocol BackupStore: Sendable {
 
     /// The folders, sorted by name. They may include entries that are not folders.
     func folders() throws(BackupError) -> [BackupFolder]
+
+    /// The folders below the top level that have a receipt or a list of checksums. Their names are relative paths.
+    func nestedBackups() throws(BackupError) -> [BackupFolder]
 
     /// The files in a folder, by name.
     func files(in folder: String) throws(BackupError) -> [String: StoredFile]
@@ -40,6 +44,12 @@ protocol BackupStore: Sendable {
 
     /// Makes the removal of a folder's files durable, and removes the folder if it is empty.
     func removeFolder(_ folder: String) throws(BackupError)
+
+    /// Until when the store refuses to delete a file; nil if the file has no object lock.
+    func objectLock(of file: String) throws(BackupError) -> S3Retention?
+
+    /// Sets the object lock of a file, in a store that has object locks.
+    func setObjectLock(_ lock: S3Retention, of file: String) throws(BackupError)
 }
 
 /// A value that changes when a file's contents are replaced: the XXH3 of an S3 object's ETag. Never 0.
@@ -61,9 +71,11 @@ struct FileTag: Hashable, Sendable {
 struct StoredFile {
     let bytes: UInt64
     var tag: FileTag?
+    /// Whether the file is in a storage class from which it cannot be read directly.
+    var isArchived = false
 }
 
-/// A top-level entry of a store.
+/// An entry of a store that may be the folder of a backup.
 struct BackupFolder {
     let name: String
     /// The names of the folder's files, if the store's listing included them.
@@ -71,6 +83,12 @@ struct BackupFolder {
 }
 
 extension BackupStore {
+    func objectLock(of file: String) -> S3Retention? { nil }
+
+    func setObjectLock(_ lock: S3Retention, of file: String) throws(BackupError) {
+        throw BackupError("\(self.path) does not support object locks")
+    }
+
     /// Whether a listed folder has a file. Fails if that cannot be determined.
     func has(_ name: String, inListed folder: BackupFolder) throws(BackupError) -> Bool {
         if let files = folder.files { return files.contains(name) }

@@ -28,7 +28,7 @@ struct ClusterCopy: Sendable {
     let client: GyreClient
     let destination: BackupDestination
     let clusterID: ClusterID?
-    let base: Manifest
+    var base: Manifest
     let meter: any BackupMeter
 
     /// Copies the keys. `status` supplies the start time of the backup. If the copy fails because a data file is
@@ -39,6 +39,9 @@ struct ClusterCopy: Sendable {
             beganMilliseconds: status.clock)
         receipt.format = BackupReceipt.formatVersion
         receipt.clusterID = self.clusterID?.description
+        let strictness = status.reports.compactMap(StrictnessFigures.init)
+        receipt.isRedisStrict = strictness.contains(where: \.isRedisStrict)
+        receipt.isStrictBySize = !strictness.isEmpty && !strictness.contains(where: \.exceedsReplicas)
         var result = Result(receipt: receipt, manifest: self.base)
         let writer = BackupWriter(self.destination, owner: receipt.owner, backup: receipt.backup, base: self.base)
         do {

@@ -5,6 +5,8 @@ import NIOCore
 /// Keeps backups in a local directory.
 struct DirectoryStore: BackupStore {
     private static let unfinishedSuffix = ".part"
+    /// The maximum number of directories that are searched for moved backups.
+    private static let searchedMax = 100_000
 
     let path: String
     let isLocal = true
@@ -37,10 +39,17 @@ struct DirectoryStore: BackupStore {
         return places.first { access("\($0.store.path)/\(BackupNames.files)", F_OK) == 0 } ?? places.first
     }
 
+    /// The enclosing directory; nil for the root directory.
+    var parent: DirectoryStore? {
+        let path = BackupLocation.absolute(self.path)
+        return path == "/" ? nil : DirectoryStore(Directories.parent(of: path))
+    }
+
     func openForWriting() throws(BackupError) -> DirectoryLock? {
         let files = "\(self.path)/\(BackupNames.files)"
+        try Self.createParents(of: self.path)
         try Self.create(self.path)
-        try Self.create(files)
+        try Self.createInside(files)
         let lock = try DirectoryLock(directory: self.path)
         for name in try Self.names(in: files) where BackupNames.isUnfinished(name) { unlink("\(files)/\(name)") }
         return lock
@@ -52,6 +61,35 @@ struct DirectoryStore: BackupStore {
 
     func folders() throws(BackupError) -> [BackupFolder] {
         try Self.names(in: self.path).map { BackupFolder(name: $0) }
+    }
+
+    func nestedBackups() throws(BackupError) -> [BackupFolder] {
+        var found: [BackupFolder] = []
+        var pending = try Self.names(in: self.path)
+        // Symbolic links are followed, so remember the directories that have been searched.
+        var searched: Set<String> = [self.absolutePath]
+        while let folder = pending.popLast() {
+            let path = "\(self.path)/\(folder)"
+            let name = folder.split(separator: "/").last ?? ""
+            var status = stat()
+            guard name != BackupNames.files, stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR,
+                searched.insert(Self.resolved(path) ?? path).inserted
+            else { continue }
+            guard searched.count <= Self.searchedMax else {
+                throw BackupError("\(self.path) has more than \(Self.searchedMax) directories that may contain backups")
+            }
+            let entries: [String]
+            do { entries = try Self.names(in: path) } catch {
+                // Other programs may keep private directories here, such as lost+found.
+                guard BackupNames.isBackup(name) else { continue }
+                throw error
+            }
+            if folder != name, entries.contains(BackupNames.receipt) || entries.contains(BackupNames.checksums) {
+                found.append(BackupFolder(name: folder, files: Set(entries)))
+            }
+            pending += entries.map { "\(folder)/\($0)" }
+        }
+        return found
     }
 
     func files(in folder: String) throws(BackupError) -> [String: StoredFile] {
@@ -106,9 +144,10 @@ struct DirectoryStore: BackupStore {
 
     func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) -> FileTag? {
         let path = "\(self.path)/\(file)"
-        try Self.create(Directories.parent(of: path))
+        try Self.createInside(Directories.parent(of: path))
         do throws(FileError) {
             let output = try AtomicFile(path, mode: 0o600, temporaryName: .suffix(Self.unfinishedSuffix))
+            Ownership.inherit(path, descriptor: output.descriptor)
             try output.append(bytes.readableBytesView)
             try output.commit(directorySync: .ifSupported)
         } catch {
@@ -129,13 +168,27 @@ struct DirectoryStore: BackupStore {
         guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("remove the directory", path) }
     }
 
-    /// Creates a directory unless it exists.
-    private static func create(_ path: String) throws(BackupError) {
-        if mkdir(path, 0o700) == 0 {
-            try Self.sync(path + "/..")
-        } else if errno != EEXIST {
-            throw BackupError("create the directory", path)
+    /// Creates a directory unless it exists. Returns whether it was created.
+    @discardableResult
+    private static func create(_ path: String, mode: mode_t = 0o700) throws(BackupError) -> Bool {
+        guard mkdir(path, mode) == 0 else {
+            guard errno == EEXIST else { throw BackupError("create the directory", path) }
+            return false
         }
+        try Self.sync(path + "/..")
+        return true
+    }
+
+    /// Creates a directory within the destination.
+    private static func createInside(_ path: String) throws(BackupError) {
+        if try Self.create(path) { Ownership.inherit(directory: path) }
+    }
+
+    private static func createParents(of path: String) throws(BackupError) {
+        let parent = DirectoryStore(Directories.parent(of: path)).path
+        guard parent != path, access(parent, F_OK) != 0, errno == ENOENT else { return }
+        try Self.createParents(of: parent)
+        try Self.create(parent, mode: 0o755)
     }
 
     private static func sync(_ path: String) throws(BackupError) {
@@ -173,7 +226,12 @@ final class DirectoryLock: Sendable {
 
     init(directory: String) throws(BackupError) {
         let path = directory + "/lock"
-        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        var descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        if descriptor >= 0 {
+            Ownership.inherit(path, descriptor: descriptor)
+        } else if errno == EEXIST {
+            descriptor = open(path, O_RDWR | O_CLOEXEC)
+        }
         guard descriptor >= 0 else { throw BackupError("open", path) }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             close(descriptor)

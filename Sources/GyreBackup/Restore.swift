@@ -48,7 +48,10 @@ package struct Restore: Sendable {
                     + "correctly; upgrade all nodes first"
             )
         }
-        if self.options.backup == nil { try self.requireMeant(backup, for: status) }
+        if self.options.backup == nil {
+            try self.requireNotNearlyEmpty(backup)
+            try self.requireMeant(backup, for: status)
+        }
         var job = try self.job(backup, status)
         if self.options.backup == nil, !self.options.isDry, !self.options.picksKeys, job.rule.target == .sameCluster,
             let fuller = try backup.fuller()
@@ -68,6 +71,9 @@ package struct Restore: Sendable {
             try await users.add(kept, self.meter)
         } else if self.options.isWhole || backup.receipt.mode ?? .off != .off {
             try await users.skip(self.options.wantsUsers ? "the backup does not include users" : "--no-users was given")
+        }
+        if self.options.isWhole, self.verified == nil {
+            report.strictness = try await StrictnessRestore(job: job).run(status)
         }
         if !self.options.picksKeys { try await BucketRestore(job: job).run(&report) }
         if !status.allRead(.inquiries) { job.expiringBuckets = try await self.expiringBuckets(job) }
@@ -145,6 +151,21 @@ package struct Restore: Sendable {
                 + "earlier restore brought back. Use --backup \(fuller.backup) to restore an older backup with more "
                 + "keys, or --backup \(newest.name) to confirm the deletion."
         )
+    }
+
+    /// Throws if an earlier cluster left a backup with more than ten times the keys of the newest. That is the case if a
+    /// rebuilt cluster has taken a backup before its data was restored.
+    private func requireNotNearlyEmpty(_ newest: StoredBackup) throws(BackupError) {
+        let receipt = newest.receipt
+        let earlier = try self.destination.newest {
+            $0.backup < receipt.backup && !$0.isOf(cluster: receipt.cluster, nodes: receipt.nodes)
+                && Double($0.keys) > Double(receipt.keys) * 10
+        }
+        guard let earlier else { return }
+        throw BackupError(
+            "nothing was restored, because the newest backup has only \(countText(receipt.keys, "key")), and an "
+                + "earlier cluster left a backup with \(earlier.receipt.keys). Use '--backup \(earlier.name)' for the "
+                + "backup of the earlier cluster, or '--backup \(newest.name)' for the newest.")
     }
 
     /// Throws if the choice of backup is ambiguous: the newest is from another cluster, but the destination also has

@@ -28,8 +28,8 @@ struct Rotation {
     /// Messages about backups and files that are kept although the operator may expect them to be removed.
     private(set) var remarks: [String] = []
 
-    /// Plans to keep `count` backups of the cluster, including the new backup `made`. If `count` is nil, all are kept.
-    init(_ destination: BackupDestination, after made: BackupReceipt, keep count: Int?) throws(BackupError) {
+    /// Plans the cleanup after the new backup `made`.
+    init(_ destination: BackupDestination, after made: BackupReceipt, retention: Retention) throws(BackupError) {
         self.destination = destination
         let owners = [made.owner, BackupNames.noOwner]
         self.owners = owners
@@ -51,7 +51,15 @@ struct Rotation {
                 )
             }
         }
-        self.chooseBackups(among: finished, after: made, keep: count)
+        self.chooseBackups(among: finished, after: made, retention: retention)
+        // Backups that the operator has moved into other folders are never removed, and still need their data files.
+        for folder in try destination.store.nestedBackups() {
+            if try destination.store.has(BackupNames.receipt, inListed: folder) {
+                finished.append(Finished(name: folder.name, receipt: try destination.receipt(of: folder.name)))
+            } else {
+                needed.formUnion(try destination.listedFiles(of: folder.name))
+            }
+        }
         let outdated = Set(self.backups)
         let staying = finished.filter { !outdated.contains($0.name) && owners.contains($0.receipt.owner) }
         for backup in staying {
@@ -89,7 +97,7 @@ struct Rotation {
         return false
     }
 
-    private mutating func chooseBackups(among finished: [Finished], after made: BackupReceipt, keep count: Int?) {
+    private mutating func chooseBackups(among finished: [Finished], after made: BackupReceipt, retention: Retention) {
         var older: [BackupReceipt] = []
         var foreign = 0
         for backup in finished {
@@ -108,45 +116,24 @@ struct Rotation {
                 older.append(receipt)
             }
         }
-        guard let count else { return }
-        let (gone, spared) = Self.outdated(of: older + [made], keep: max(1, count))
-        self.backups += gone
-        if !made.isConsistent, let last = older.last(where: \.isConsistent),
-            gone.contains(last.backup)
-        {
-            self.backups.removeAll { $0 == last.backup }
-            self.remarks.append("keeping backup \(last.backup) despite --keep, because no later backup is consistent")
+        guard !retention.keepsAll else { return }
+        let verdict = retention.judge(older + [made])
+        let option = retention.usesAge ? "the retention options" : "--keep"
+        self.backups += verdict.outdated
+        self.outdatedBackups = verdict.outdated
+        if let name = verdict.lastConsistent {
+            self.remarks.append("keeping backup \(name) despite \(option), because no later backup is consistent")
         }
-        self.outdatedBackups = gone
-        for receipt in spared {
+        for receipt in verdict.fuller {
             self.remarks.append(
                 "most keys have disappeared: backup \(receipt.backup) has \(countText(receipt.keys, "key")), but "
-                    + "the new backup has \(made.keys). The older backup is kept despite --keep. To restore its keys, "
-                    + "run: gyre restore \(self.destination.path)/\(receipt.backup)")
+                    + "the new backup has \(made.keys). The older backup is kept despite \(option). To restore its "
+                    + "keys, run: gyre restore \(self.destination.path)/\(receipt.backup)")
         }
         if foreign > 0 {
             self.remarks.append(
-                "keeping \(countText(foreign, "backup")) of other clusters; --keep applies only to this cluster's backups"
-            )
+                "keeping \(countText(foreign, "backup")) of other clusters; only this cluster's backups are deleted")
         }
-    }
-
-    /// Determines which backups to remove if `count` are kept. `all` is sorted oldest first.
-    ///
-    /// An older backup is spared if it has more than twice as many keys as every later backup that is kept. The last
-    /// backup before a flush therefore survives any number of later backups. At most 64 backups can be spared.
-    static func outdated(of all: [BackupReceipt], keep count: Int) -> (gone: [String], spared: [BackupReceipt]) {
-        var most = all.suffix(count).map(\.keys).max() ?? 0
-        var (gone, spared) = ([String](), [BackupReceipt]())
-        for receipt in all.dropLast(count).reversed() {
-            if receipt.hasLostMost(by: most) {
-                spared.append(receipt)
-                most = receipt.keys
-            } else {
-                gone.append(receipt.backup)
-            }
-        }
-        return (gone.reversed(), spared)
     }
 
     /// Keeps the files that the indexes of `backups` refer to. In formats 1 to 6 the file list has no checksum, so only

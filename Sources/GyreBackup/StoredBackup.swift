@@ -60,10 +60,13 @@ package struct StoredBackup: Sendable {
         return found?.receipt
     }
 
-    /// Returns a warning if an earlier backup has far more keys than this one. It is meant for a user who did not name
+    /// Returns a warning if an earlier backup of any cluster has far more keys. It is meant for a user who did not name
     /// a backup, and so got the newest.
     package func doubt() throws(BackupError) -> String? {
-        guard let fuller = try self.fuller() else { return nil }
+        let found = try self.destination.newest {
+            $0.backup < self.receipt.backup && $0.hasLostMost(by: self.receipt.keys)
+        }
+        guard let fuller = found?.receipt else { return nil }
         return "the newest backup has only \(countText(self.receipt.keys, "key")), but an earlier backup has "
             + "\(fuller.keys). To use the earlier backup, add --backup \(fuller.backup)"
     }

@@ -31,8 +31,11 @@ package struct BackupLedger: Codable, Hashable, Sendable {
 
     /// Records a notice. Returns false if its maximum age was not set because of `limitsMax`.
     package mutating func apply(_ notice: BackupNotice, at now: UInt64) -> Bool {
-        var record = self.record(of: notice.destination, at: now)
-        let others = self.records.count { $0.maxAgeMilliseconds != nil && $0.destination != notice.destination }
+        var record = self.record(of: notice.recordName, at: now)
+        if notice.endpoint != nil, notice.event == .succeeded || notice.maxAgeMilliseconds != nil {
+            self.retire(notice.destination, for: &record, at: now)
+        }
+        let others = self.records.count { $0.maxAgeMilliseconds != nil && $0.destination != record.destination }
         let mayHaveLimit = others < Self.limitsMax || record.maxAgeMilliseconds != nil
         if let milliseconds = notice.maxAgeMilliseconds, mayHaveLimit {
             record.setMaxAge(milliseconds: milliseconds, at: now)
@@ -41,7 +44,9 @@ package struct BackupLedger: Codable, Hashable, Sendable {
         case .reserve, .withdraw: break
         case .running: record.noteRunning(notice.run, at: now)
         case .succeeded: record.noteSuccess(notice.run, at: now)
-        case .failed: record.noteFailure(notice.run, elapsedMilliseconds: notice.elapsedMilliseconds ?? 0, at: now)
+        case .failed:
+            record.noteFailure(
+                notice.run, elapsedMilliseconds: notice.elapsedMilliseconds ?? 0, defect: notice.defect, at: now)
         case .forget: record.forget(at: now)
         }
         self.store(record)
@@ -55,6 +60,16 @@ package struct BackupLedger: Codable, Hashable, Sendable {
             record.merge(theirs.plausible(at: now))
             self.store(record)
         }
+    }
+
+    /// Ends the record that versions before 0.25.0 kept for all endpoints of a location. No backup would update it, so
+    /// it would stay overdue.
+    private mutating func retire(_ location: String, for successor: inout BackupRecord, at now: UInt64) {
+        var shared = self.record(of: location, at: now)
+        guard !shared.isEmpty else { return }
+        successor.inheritLimit(of: shared, at: now)
+        shared.forget(at: now)
+        self.store(shared)
     }
 
     private func record(of destination: String, at now: UInt64) -> BackupRecord {

@@ -10,12 +10,19 @@ package struct BackupNotice: Question, Hashable {
         case withdraw
         /// The run has started or is still running.
         case running
-        /// The backup and its rotation are complete.
+        /// A consistent backup is complete.
         case succeeded
         /// The run has ended with an error.
         case failed
         /// The destination is no longer monitored.
         case forget
+    }
+
+    /// Why a run has failed although it stored a backup. The raw values are stored and shown.
+    package enum Defect: String, Codable, Sendable {
+        case inconsistent
+        /// Outdated backups could not be removed.
+        case cleanup
     }
 
     /// Sent once the node has the notice on its disk.
@@ -35,12 +42,19 @@ package struct BackupNotice: Question, Hashable {
     package static let leaseMilliseconds: UInt64 = 15_000
     /// The longest `destination`, in bytes.
     package static let destinationBytesMax = 512
+    /// The longest `endpoint`, in bytes.
+    package static let endpointBytesMax = 200
     /// The longest `reason`, in bytes.
     package static let reasonBytesMax = 1_024
 
     package var event: Event
     /// The directory or S3 location, as `name(of:)` returns it.
     package var destination: String
+    /// The URL of the S3 service. Each endpoint has its own record. The lease ignores it, because one store can have
+    /// several URLs.
+    package var endpoint: String?
+    /// For a `failed` event, what is wrong with a run that has stored a backup.
+    package var defect: Defect?
     /// A random number that identifies the run.
     package var run: UInt64
     /// Whether a `running` event also renews the lease.
@@ -64,6 +78,9 @@ package struct BackupNotice: Question, Hashable {
         if !Self.isName(self.destination) {
             return "the destination must be 1 to \(Self.destinationBytesMax) bytes of printable text"
         }
+        if let endpoint = self.endpoint, endpoint != Self.printable(endpoint, bytesMax: Self.endpointBytesMax) {
+            return "the endpoint must be at most \(Self.endpointBytesMax) bytes of printable text"
+        }
         if self.maxAgeMilliseconds == 0 { return "the maximum age must be positive" }
         if let reason = self.reason, reason != Self.printable(reason, bytesMax: Self.reasonBytesMax) {
             return "the reason must be at most \(Self.reasonBytesMax) bytes of printable text"
@@ -79,6 +96,13 @@ package struct BackupNotice: Question, Hashable {
             if bucket.contains(":") || bucket.contains("@") { name = "s3://" + name[at...].dropFirst() }
         }
         return Self.printable(name, bytesMax: Self.destinationBytesMax)
+    }
+
+    /// The `BackupRecord.destination` of the record that this notice changes.
+    var recordName: String {
+        guard let endpoint = self.endpoint else { return self.destination }
+        return Self.printable(
+            self.destination + BackupRecord.endpointSeparator + endpoint, bytesMax: Self.destinationBytesMax)
     }
 
     static func isName(_ text: String) -> Bool {

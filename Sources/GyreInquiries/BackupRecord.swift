@@ -20,10 +20,19 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         var changed: UInt64
     }
 
+    /// The latest run that failed although it stored a backup.
+    struct Flaw: Codable, Hashable, Sendable {
+        var defect: BackupNotice.Defect
+        var time: UInt64
+    }
+
+    /// An `s3://` URL cannot contain a question mark.
+    static let endpointSeparator = "?endpoint="
     /// A timestamp that is further in the future than this is assumed to come from a wrong clock.
     private static let skewMillisecondsMax: UInt64 = 60_000
 
-    /// The directory or S3 location.
+    /// The `location`, followed by `endpointSeparator` and the `endpoint` if there is one. Older nodes treat it as one
+    /// name, and therefore keep the records of different endpoints apart.
     package let destination: String
     /// When the last successful backup ended.
     package private(set) var succeeded: UInt64 = 0
@@ -32,10 +41,28 @@ package struct BackupRecord: Codable, Hashable, Sendable {
     private var forgotten: UInt64 = 0
     private var run: Run?
     private var limit: Limit?
+    private var flaw: Flaw?
 
     init(destination: String) { self.destination = destination }
 
     // MARK: - Reading
+
+    /// The directory or `s3://` URL.
+    package var location: String {
+        self.separator.map { String(self.destination[..<$0.lowerBound]) } ?? self.destination
+    }
+
+    /// The URL of the S3 service; nil for a directory, or if the backup did not report it.
+    package var endpoint: String? { self.separator.map { String(self.destination[$0.upperBound...]) } }
+
+    private var separator: Range<String.Index>? {
+        self.destination.hasPrefix("s3://") ? self.destination.firstRange(of: Self.endpointSeparator) : nil
+    }
+
+    /// What is wrong with the run that failed last, if it stored a backup.
+    package func defect(at now: UInt64) -> BackupNotice.Defect? {
+        self.flaw.flatMap { $0.time == self.lastFailure(at: now) ? $0.defect : nil }
+    }
 
     /// The greatest allowed age of the last successful backup; nil if none was set.
     package var maxAgeMilliseconds: UInt64? { self.limit?.milliseconds }
@@ -78,6 +105,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         var record = self
         if isFuture(record.succeeded) { record.succeeded = 0 }
         if isFuture(record.failed) { record.failed = 0 }
+        if let flaw = record.flaw, isFuture(flaw.time) { record.flaw = nil }
         if isFuture(record.forgotten) { record.forgotten = 0 }
         if let run = record.run, isFuture(max(run.started, run.heard)) { record.run = nil }
         if let limit = record.limit, isFuture(max(limit.since, limit.changed)) {
@@ -109,6 +137,13 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         self.limit = Limit(milliseconds: milliseconds, since: self.limit?.since ?? time, changed: time)
     }
 
+    /// Takes over the maximum age of `other` and its deadline, unless this record has its own.
+    mutating func inheritLimit(of other: BackupRecord, at now: UInt64) {
+        guard self.limit == nil, let limit = other.limit else { return }
+        let since = other.succeeded > 0 ? other.succeeded : limit.since
+        self.limit = Limit(milliseconds: limit.milliseconds, since: since, changed: self.nextTime(at: now))
+    }
+
     /// Records that a run has started or is still running. A second run is recorded only once the first has ended or
     /// timed out.
     mutating func noteRunning(_ id: UInt64, at now: UInt64) {
@@ -127,11 +162,12 @@ package struct BackupRecord: Codable, Hashable, Sendable {
 
     /// Records that a run has failed. The failure is ignored if the run overlapped with another run, because it then
     /// failed only by being refused.
-    mutating func noteFailure(_ id: UInt64, elapsedMilliseconds: UInt64, at now: UInt64) {
+    mutating func noteFailure(_ id: UInt64, elapsedMilliseconds: UInt64, defect: BackupNotice.Defect?, at now: UInt64) {
         if self.isBusy(besides: id, at: now) { return }
         let started = now - min(now, elapsedMilliseconds)
         if self.run?.id != id, self.succeeded > started { return }
         self.failed = self.end(id, at: now)
+        if let defect { self.flaw = Flaw(defect: defect, time: self.failed) }
     }
 
     /// Marks a run as ended, and returns the time of its result.
@@ -152,6 +188,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         self.forgotten = max(self.forgotten, time)
         if self.succeeded <= time { self.succeeded = 0 }
         if self.failed <= time { self.failed = 0 }
+        if let flaw = self.flaw, flaw.time <= time { self.flaw = nil }
         if let run = self.run, run.started <= time { self.run = nil }
         guard let limit = self.limit else { return }
         if limit.changed <= time {
@@ -168,6 +205,9 @@ package struct BackupRecord: Codable, Hashable, Sendable {
         self.clear(through: other.forgotten)
         self.succeeded = max(self.succeeded, other.succeeded)
         self.failed = max(self.failed, other.failed)
+        self.flaw = [self.flaw, other.flaw].compactMap { $0 }.max {
+            ($0.time, $0.defect.rawValue) < ($1.time, $1.defect.rawValue)
+        }
         self.run = Self.merged(self.run, other.run)
         self.limit = Self.merged(self.limit, other.limit)
     }

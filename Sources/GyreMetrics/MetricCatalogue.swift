@@ -249,7 +249,7 @@ package enum MetricCatalogue {
     private static let backups: [MetricFamily] = [
         gauge(
             "backup_last_success_timestamp_seconds", "seconds", by: "destination",
-            "End of the last successful backup as a Unix timestamp, or 0 if none has succeeded."),
+            "End of the last consistent backup as a Unix timestamp, or 0 if none. S3 adds the label `endpoint`."),
         gauge(
             "backup_last_failure_timestamp_seconds", "seconds", by: "destination",
             "Time of the last failed or interrupted backup as a Unix timestamp, or 0 if none has failed."),

@@ -26,9 +26,17 @@ package struct BackupSummary: Sendable {
     package var problems: [String] {
         self.records.filter { $0.isOverdue(at: self.now) }.map { record in
             let limit = ageText(seconds: (record.maxAgeMilliseconds ?? 0) / 1_000)
-            return "the backup to \(record.destination) is overdue: none has succeeded in the last \(limit). "
+            return "the backup to \(self.title(of: record)) is overdue: none has succeeded in the last \(limit). "
                 + "Check the scheduled job, or run 'gyre backup DESTINATION --forget' if it is no longer needed"
         }
+    }
+
+    /// The destination, with its endpoint if another record has the same location.
+    private func title(of record: BackupRecord) -> String {
+        guard let endpoint = record.endpoint, self.records.count(where: { $0.location == record.location }) > 1 else {
+            return record.location
+        }
+        return "\(record.location) at \(endpoint)"
     }
 
     private func hasFailed(_ record: BackupRecord) -> Bool { record.lastFailure(at: self.now) > record.succeeded }
@@ -39,9 +47,17 @@ package struct BackupSummary: Sendable {
         func age(_ time: UInt64) -> String { ageText(seconds: self.seconds(since: time)) }
         var parts: [String] = []
         if let started = record.runningSince(at: self.now) { parts.append("running for \(age(started))") }
-        if self.hasFailed(record) { parts.append("failed \(age(record.lastFailure(at: self.now))) ago") }
+        if self.hasFailed(record) {
+            let failure =
+                switch record.defect(at: self.now) {
+                case .inconsistent: "stored a backup that is not consistent"
+                case .cleanup: "failed to delete old backups"
+                case nil: "failed"
+                }
+            parts.append("\(failure) \(age(record.lastFailure(at: self.now))) ago")
+        }
         parts.append(record.succeeded > 0 ? "last succeeded \(age(record.succeeded)) ago" : "has never succeeded")
-        return "backup to \(record.destination): \(parts.joined(separator: ", "))"
+        return "backup to \(self.title(of: record)): \(parts.joined(separator: ", "))"
     }
 
     var json: JSONText { .list(self.records.map(self.document)) }
@@ -52,9 +68,12 @@ package struct BackupSummary: Sendable {
         let result: JSONText = self.hasFailed(record) ? .text("failed") : hasSucceeded ? .text("succeeded") : .null
         let age: JSONText = hasSucceeded ? .unsigned(self.seconds(since: record.succeeded)) : .null
         let maxAge: JSONText = record.maxAgeMilliseconds.map { .number(Double($0) / 1_000) } ?? .null
+        let defect = self.hasFailed(record) ? record.defect(at: self.now) : nil
         let fields: [(String, JSONText)] = [
-            ("destination", .text(record.destination)),
+            ("destination", .text(record.location)),
+            ("endpoint", record.endpoint.map(JSONText.text) ?? .null),
             ("result", result),
+            ("failure", defect.map { .text($0.rawValue) } ?? .null),
             ("running", .bool(record.runningSince(at: self.now) != nil)),
             ("overdue", .bool(record.isOverdue(at: self.now))),
             ("age_s", age),

@@ -3,6 +3,7 @@ package import GyreClient
 import GyreInquiries
 import GyreMembership
 import GyreMessages
+import NIOCore
 
 /// The cluster-wide key count and size of each bucket, as `gyre usage` and the status page show them.
 package struct UsageSummary: Sendable {
@@ -99,12 +100,36 @@ package struct UsageSummary: Sendable {
                     + "differ, which is normal while keys are being written or deleted"
             )
         }
-        return UsageSummary(all, parts, status, doubts, isComplete: missing == 0)
+        var notes = 0
+        if parts.compactMap(\.answer).flatMap(\.buckets).contains(where: { $0.name == Self.notesBucket }) {
+            do { notes = try await Self.countRestoreNotes(client, timeout: timeout) } catch {
+                doubts.append(
+                    "the keys of bucket \(RestoreNoteKeys.bucket) may include restore notes: \(error.message)")
+            }
+        }
+        return UsageSummary(all, parts, status, doubts, restoreNotes: notes, isComplete: missing == 0)
+    }
+
+    private static let notesBucket = Array(RestoreNoteKeys.bucket.utf8)
+
+    /// Counts the pages of restore notes. The nodes store them like keys, in a bucket that clients may use too.
+    private static func countRestoreNotes(_ client: GyreClient, timeout: Duration) async throws(GyreError) -> Int {
+        var count = 0
+        var cursor: String?
+        repeat {
+            let page = try await client.keys(
+                bucket: RestoreNoteKeys.bucket, prefix: ByteBuffer(string: RestoreNoteKeys.prefix), cursor: cursor,
+                timeout: timeout)
+            let names = page.names.compactMap { try? ObjectName(bucket: ByteBuffer(bytes: Self.notesBucket), key: $0) }
+            count += names.count(where: RestoreNote.isPage)
+            cursor = page.cursor
+        } while cursor != nil
+        return count
     }
 
     private init(
         _ all: [MemberAnswer<UsageQuestion.Answer>], _ parts: [MemberAnswer<UsageQuestion.Answer>],
-        _ status: ClusterStatus, _ doubts: [String], isComplete: Bool
+        _ status: ClusterStatus, _ doubts: [String], restoreNotes: Int, isComplete: Bool
     ) {
         var sums: [[UInt8]: Bucket] = [:]
         for one in parts.compactMap(\.answer).flatMap(\.buckets) {
@@ -114,6 +139,7 @@ package struct UsageSummary: Sendable {
         for one in all.compactMap(\.answer).flatMap(\.buckets) {
             sums[one.name, default: Bucket(name: one.name)].add(storedBytes: one.bytes)
         }
+        if let keys = sums[Self.notesBucket]?.keys { sums[Self.notesBucket]?.add(keys: -min(keys, restoreNotes)) }
         var doubts = doubts
         let shared = sums.removeValue(forKey: [])
         if shared != nil {

@@ -48,6 +48,8 @@ final class MemoryStore: BackupStore {
         Set(self.names.map { String($0.prefix { $0 != "/" }) }).sorted().map { BackupFolder(name: $0) }
     }
 
+    func nestedBackups() -> [BackupFolder] { [] }
+
     func checkExists() {}
 
     func files(in folder: String) -> [String: StoredFile] {
@@ -214,7 +216,9 @@ struct TestCluster {
         try await self.destination.commit(&receipt, manifest: manifest, buckets: buckets.finish(), users: nil) {
             try confirmLease()
         }
-        try await Rotation(self.destination, after: receipt, keep: keep).carryOut { try confirmLease() }
+        try await Rotation(self.destination, after: receipt, retention: Retention(last: keep)).carryOut {
+            try confirmLease()
+        }
         return receipt
     }
 

@@ -39,6 +39,23 @@ struct BackupLedgerTests {
         }
     }
 
+    @Test("each endpoint has a record, and the first success takes over the limit of the shared one")
+    func endpoints() {
+        var node = Recorder()
+        node.succeed(to: "s3://backups/shop", maxAgeSeconds: 60)
+        var outdated = node
+        for (event, endpoint) in [(BackupNotice.Event.failed, "http://far"), (.succeeded, "http://near")] {
+            var notice = BackupNotice(event, destination: "s3://backups/shop", run: 2)
+            notice.endpoint = endpoint
+            _ = node.ledger.apply(notice, at: node.now)
+        }
+        outdated.learn(from: node)
+        #expect(outdated.records.map(\.endpoint) == ["http://far", "http://near"])
+        #expect(outdated.records.map(\.location) == ["s3://backups/shop", "s3://backups/shop"])
+        #expect(outdated.records.map(\.maxAgeMilliseconds) == [nil, 60_000])
+        #expect(outdated.records.map { $0.succeeded > 0 } == [false, true])
+    }
+
     @Test("a run that stops renewing counts as failed until a later one succeeds")
     func killed() {
         var node = Recorder()

@@ -61,7 +61,7 @@ enum Arrows {
                 + " GyreCut GyreMerkle GyreData GyreRedis GyreHistory NIOCore BitCollections HeapModule"
         ),
         "gyre": words(
-            "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP"
+            "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP GyreS3"
                 + " GyreTracing GyreSimulator GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML CZlib GyreSystem ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]

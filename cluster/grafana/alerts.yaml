@@ -177,23 +177,23 @@ groups:
       # to its destination has ever succeeded, because the name was then probably mistyped.
       - alert: GyreBackupFailed
         expr: >-
-          max by (job, destination) (gyre_backup_last_failure_timestamp_seconds)
-          > max by (job, destination) (gyre_backup_last_success_timestamp_seconds)
-          and (max by (job, destination) (gyre_backup_max_age_seconds) > 0
-          or time() - max by (job, destination) (gyre_backup_last_failure_timestamp_seconds) < 86400
-          and max by (job, destination) (gyre_backup_last_success_timestamp_seconds) > 0)
+          max by (job, destination, endpoint) (gyre_backup_last_failure_timestamp_seconds)
+          > max by (job, destination, endpoint) (gyre_backup_last_success_timestamp_seconds)
+          and (max by (job, destination, endpoint) (gyre_backup_max_age_seconds) > 0
+          or time() - max by (job, destination, endpoint) (gyre_backup_last_failure_timestamp_seconds) < 86400
+          and max by (job, destination, endpoint) (gyre_backup_last_success_timestamp_seconds) > 0)
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The last backup to {{ $labels.destination }} has failed
-          description: The backup ended with an error or was interrupted. The output of the backup job has the cause. Fix it and run the backup again.
+          description: The backup ended with an error, was interrupted, is not consistent, or could not delete old backups. The output of the backup job has the cause. Fix it and run the backup again.
 
       # Until the first backup has succeeded, the age is counted from the first attempt.
       - alert: GyreBackupOverdue
         expr: >-
-          time() - (max by (job, destination) (gyre_backup_last_success_timestamp_seconds) > 0
-          or max by (job, destination) (gyre_backup_monitored_since_timestamp_seconds))
-          > (max by (job, destination) (gyre_backup_max_age_seconds) > 0)
+          time() - (max by (job, destination, endpoint) (gyre_backup_last_success_timestamp_seconds) > 0
+          or max by (job, destination, endpoint) (gyre_backup_monitored_since_timestamp_seconds))
+          > (max by (job, destination, endpoint) (gyre_backup_max_age_seconds) > 0)
         for: 5m
         labels: { severity: warning }
         annotations:

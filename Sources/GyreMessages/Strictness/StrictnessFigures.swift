@@ -19,6 +19,8 @@ package struct StrictnessFigures: Hashable, Sendable {
 
     /// The effective value of `strict-redis`.
     package var isRedisStrict = false
+    /// Whether an operator has chosen that value, by command or by option; nil if the node's version does not say.
+    package var isChosen: Bool?
     /// Buckets whose guarantee is in force.
     package var inForce = Count()
     /// Buckets whose guarantee has not begun.
@@ -36,6 +38,7 @@ package struct StrictnessFigures: Hashable, Sendable {
 
     private enum Name {
         static let setting = "strict_redis"
+        static let isChosen = "strict_redis_chosen"
         static let databasesInForce = "strict_databases_in_force"
         static let bucketsInForce = "strict_buckets_in_force"
         static let databasesWaiting = "strict_databases_waiting"
@@ -55,6 +58,7 @@ package struct StrictnessFigures: Hashable, Sendable {
         func value(_ name: String) -> UInt64? { report.counters.first { $0.name == name }?.value }
         guard let setting = value(Name.setting) else { return nil }
         self.isRedisStrict = setting != 0
+        self.isChosen = value(Name.isChosen).map { $0 != 0 }
         self.inForce.databases = value(Name.databasesInForce) ?? 0
         self.inForce.buckets = value(Name.bucketsInForce) ?? 0
         self.waiting.databases = value(Name.databasesWaiting) ?? 0
@@ -79,6 +83,6 @@ package struct StrictnessFigures: Hashable, Sendable {
             StatusReport.Counter(name: Name.weakenedByOptions, value: self.weakenedByOptions),
             StatusReport.Counter(name: Name.weakenedByProperties, value: self.weakenedByProperties),
             StatusReport.Counter(name: Name.exceedsReplicas, value: self.exceedsReplicas ? 1 : 0),
-        ]
+        ] + (self.isChosen.map { [StatusReport.Counter(name: Name.isChosen, value: $0 ? 1 : 0)] } ?? [])
     }
 }

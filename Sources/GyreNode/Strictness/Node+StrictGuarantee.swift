@@ -14,6 +14,7 @@ extension Node {
     package mutating func strictnessFigures() -> StrictnessFigures {
         var figures = StrictnessFigures()
         figures.isRedisStrict = self.isRedisStrict
+        figures.isChosen = self.strictness.record(.redisSetting).counter > 0 || self.options.isRedisStrict != nil
         figures.exceedsReplicas = !self.hasOnlyOwners
         for bucket in self.lastWriteWinsBuckets {
             let isDatabase = BucketName.isRedisDatabase(bucket.bytes)

@@ -16,7 +16,7 @@ struct BackupGauges {
             for gauge in self.gauges.removeValue(forKey: destination) ?? [] { gauge.destroy() }
         }
         for record in records {
-            let label = [("destination", record.destination)]
+            let label = [("destination", record.location)] + (record.endpoint.map { [("endpoint", $0)] } ?? [])
             let gauges = self.gauges[record.destination] ?? Self.names.map { Gauge(label: $0, dimensions: label) }
             self.gauges[record.destination] = gauges
             let milliseconds = [

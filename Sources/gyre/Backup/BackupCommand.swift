@@ -2,6 +2,7 @@ import ArgumentParser
 import GyreBackup
 import GyreClient
 import GyreReports
+import GyreS3
 import Synchronization
 
 /// Backs up a running cluster to a directory or S3, or inspects existing backups.
@@ -19,8 +20,12 @@ struct BackupCommand: AsyncParsableCommand {
             too many nodes are down to guarantee consistency, the command prints a warning. User accounts are included \
             if you connect through admin.sock, or log in as a user with the admin permission on all buckets (admin:*).
 
-            For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. For a store other \
-            than Amazon S3, also set AWS_ENDPOINT_URL.
+            For s3://BUCKET/PREFIX, set AWS_REGION. Credentials come from AWS_ACCESS_KEY_ID and \
+            AWS_SECRET_ACCESS_KEY, a web identity token, a profile or the container. For a store other than Amazon \
+            S3, also set AWS_ENDPOINT_URL.
+
+            The --keep options can be combined, and a backup stays if any of them keeps it. If old backups cannot be \
+            deleted, the exit code is 4 with --keep-daily, --keep-weekly or --keep-monthly, and 74 with only --keep.
 
             The options --list, --verify, --keys and --get inspect existing backups. They do not create a backup or \
             connect to a cluster.
@@ -45,6 +50,10 @@ struct BackupCommand: AsyncParsableCommand {
             """
     )
     var keep: Int?
+    @Option(help: "Keep the newest backup of each of this many days (UTC). Days without a backup do not count.")
+    var keepDaily: Int?
+    @Option(help: "Keep the newest backup of each of this many weeks, which begin on Monday.") var keepWeekly: Int?
+    @Option(help: "Keep the newest backup of each of this many months.") var keepMonthly: Int?
     @Option(
         help: """
             Report the backups to this destination as overdue when the last successful one is older than this, for \
@@ -60,6 +69,9 @@ struct BackupCommand: AsyncParsableCommand {
     )
     var forget = false
     @Flag(help: "Do not back up user accounts.") var noUsers = false
+    @Option(help: ArgumentHelp("Have S3 encrypt the backup with this KMS key (an ID, alias or ARN).", valueName: "key"))
+    var s3KmsKey: String?
+    @OptionGroup var role: InstanceRoleFlag
     @Flag(help: "List the backups in the destination.") var list = false
     @Flag(help: "Check that the backups are intact and can be restored.") var verify = false
     @Flag(help: "List the keys in a backup.") var keys = false
@@ -79,9 +91,17 @@ struct BackupCommand: AsyncParsableCommand {
 
     private var viewCount: Int { [self.list, self.verify, self.keys, self.get != nil].count { $0 } }
 
+    private var retention: Retention {
+        Retention(last: self.keep, daily: self.keepDaily, weekly: self.keepWeekly, monthly: self.keepMonthly)
+    }
+
     func validate() throws {
-        if let keep = self.keep, keep < 1 { throw ValidationError("--keep must be at least 1") }
-        let hasBackupOptions = self.keep != nil || self.noUsers || self.maxAge != nil
+        let counts = [
+            ("--keep", self.keep), ("--keep-daily", self.keepDaily), ("--keep-weekly", self.keepWeekly),
+            ("--keep-monthly", self.keepMonthly),
+        ]
+        for (option, count) in counts where count ?? 1 < 1 { throw ValidationError("\(option) must be at least 1") }
+        let hasBackupOptions = !self.retention.keepsAll || self.noUsers || self.maxAge != nil || self.s3KmsKey != nil
         let faults: [(Bool, String)] = [
             (
                 self.forget && (hasBackupOptions || self.viewCount > 0),
@@ -90,8 +110,8 @@ struct BackupCommand: AsyncParsableCommand {
             (self.viewCount > 1, "use only one of --list, --verify, --keys and --get"),
             (
                 hasBackupOptions && self.viewCount > 0 && !self.list,
-                "--keep, --max-age and --no-users apply when creating a backup, so they cannot be used "
-                    + "with --verify, --keys or --get"
+                "--keep, --max-age, --no-users and --s3-kms-key apply when creating a backup, so they cannot be "
+                    + "used with --verify, --keys or --get"
             ),
             (self.backup != nil && self.viewCount == 0, "--backup requires --list, --verify, --keys or --get"),
             (
@@ -111,15 +131,28 @@ struct BackupCommand: AsyncParsableCommand {
         guard !self.forget else { return try await self.stopMonitoring() }
         let meter = WorkMeter(isQuiet: self.cluster.json)
         var options = BackupOptions()
-        options.keep = self.keep
+        options.retention = self.retention
         options.wantsUsers = !self.noUsers
         options.maxAge = self.maxAge?.time.duration
         try await self.cluster.withClient { client in
-            let backup = Backup(client, try BackupLocation(self.destination), options, meter)
-            let receipt = try await Self.runUntilSignal(backup, meter)
-            meter.end()
-            if self.cluster.json { return StandardStreams.writeLine(receipt.json.line) }
-            for line in receipt.lines { StandardStreams.writeLine(line) }
+            var s3Options = self.role.options
+            s3Options.kmsKey = self.s3KmsKey
+            let backup = Backup(client, try BackupLocation(self.destination, s3Options: s3Options), options, meter)
+            do {
+                let receipt = try await Self.runUntilSignal(backup, meter)
+                meter.end()
+                for line in self.cluster.json ? [receipt.json.line] : receipt.lines + ["done"] {
+                    StandardStreams.writeLine(line)
+                }
+            } catch let failure as CleanupFailure {
+                meter.end()
+                guard self.retention.usesAge else { throw BackupError(failure.description) }
+                for line in self.cluster.json ? [failure.receipt.json.line] : failure.receipt.lines {
+                    StandardStreams.writeLine(line)
+                }
+                StandardStreams.writeError("gyre: \(failure)")
+                throw ExitCode.cleanupFailed
+            }
         }
     }
 
@@ -142,15 +175,17 @@ struct BackupCommand: AsyncParsableCommand {
 
     private func stopMonitoring() async throws {
         try await self.cluster.withClient { client in
-            let name = try BackupLocation(self.destination).canonicalName
-            try await BackupRun.forget(client, destination: name)
+            let location = try BackupLocation(self.destination)
+            let name = location.canonicalName
+            try await BackupRun.forget(client, location: location)
             let json = JSONText.object([("forgotten", .text(name))])
             StandardStreams.writeLine(self.cluster.json ? json.line : "backups to \(name) are no longer monitored")
         }
     }
 
     private func show() throws {
-        let views = BackupViews(place: try BackupPlace(self.destination, backup: self.backup), json: self.cluster.json)
+        let place = try BackupPlace(self.destination, backup: self.backup, s3Options: self.role.options)
+        let views = BackupViews(place: place, json: self.cluster.json)
         if let key = self.get { return try views.printValue(of: key, in: self.bucket, raw: self.raw) }
         if self.keys {
             return try views.printKeys(KeySelection(bucket: self.bucket, prefixes: self.prefix.map { [$0] } ?? []))
@@ -196,6 +231,6 @@ extension BackupReceipt {
             lines.append("silent   \(names) did not respond, but a majority of the replicas of every key did")
         }
         if !self.deletedBackups.isEmpty { lines.append("deleted  \(self.deletedBackups.joined(separator: ", "))") }
-        return lines + ["done"]
+        return lines
     }
 }

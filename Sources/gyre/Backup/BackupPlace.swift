@@ -1,4 +1,6 @@
+import ArgumentParser
 import GyreBackup
+import GyreS3
 
 /// The backups that a command line refers to: a destination and, optionally, one backup in it.
 struct BackupPlace {
@@ -8,9 +10,9 @@ struct BackupPlace {
 
     /// `path` is a destination or the directory of one backup. `backup` is a backup's name, or a path that ends in the
     /// name, as shell completion produces.
-    init(_ path: String, backup: String?) throws {
+    init(_ path: String, backup: String?, s3Options: S3Options) throws {
         let named = backup.map { $0.split(separator: "/").last.map(String.init) ?? $0 }
-        let (destination, folder) = try BackupLocation(path).open()
+        let (destination, folder) = try BackupLocation(path, s3Options: s3Options).openForReading()
         if let named, let folder, named != folder {
             throw CommandFailure(
                 .usage,
@@ -24,6 +26,18 @@ struct BackupPlace {
     func all() throws(BackupError) -> [String] {
         guard let backup = self.backup else { return try self.destination.backups() }
         return [try self.destination.chosen(backup)]
+    }
+}
+
+/// The option for S3 credentials that `gyre backup` and `gyre restore` share.
+struct InstanceRoleFlag: ParsableArguments {
+    @Flag(help: "Use the role of this EC2 instance if no other S3 credentials are configured.")
+    var s3InstanceRole = false
+
+    var options: S3Options {
+        var options = S3Options()
+        options.usesInstanceRole = self.s3InstanceRole
+        return options
     }
 }
 

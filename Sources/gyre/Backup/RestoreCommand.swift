@@ -3,6 +3,7 @@ import GyreBackup
 import GyreBase
 import GyreClient
 import GyreReports
+import GyreS3
 import NIOCore
 
 /// Restores a backup into a cluster.
@@ -24,7 +25,8 @@ struct RestoreCommand: AsyncParsableCommand {
 
             A full restore also adds the backup's users, except those that exist or were removed in the target \
             cluster. If the original cluster required authentication and the target cluster is new, the restore turns \
-            authentication on. With --key, --prefix or --into, only the selected keys are changed.
+            authentication on. If the original cluster had strict-redis on, the restore turns it on too, unless it was \
+            turned off in the target. With --key, --prefix or --into, only the selected keys are changed.
             """
     )
 
@@ -53,6 +55,7 @@ struct RestoreCommand: AsyncParsableCommand {
     var overwrite = false
     @Flag(help: "Do not restore users or the authentication mode.") var noUsers = false
     @Flag(help: "Report what would be restored, without changing anything.") var dryRun = false
+    @OptionGroup var role: InstanceRoleFlag
 
     func validate() throws {
         // An empty prefix usually comes from an unset variable in a script.
@@ -82,7 +85,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func restore(_ client: GyreClient) async throws {
-        let place = try BackupPlace(self.destination, backup: self.backup)
+        let place = try BackupPlace(self.destination, backup: self.backup, s3Options: self.role.options)
         var options = RestoreOptions()
         options.backup = place.backup
         options.selection = KeySelection(bucket: self.bucket, keys: self.keys.map(\.bytes), prefixes: self.prefixes)

@@ -19,6 +19,12 @@ struct RestoreText {
             JSONText.object(key.name.jsonFields + [("backup", .text(key.inBackup)), ("cluster", .text(key.inCluster))])
         }
         func names(_ buckets: [ByteBuffer]) -> JSONText { .list(buckets.map { .text(String(buffer: $0)) }) }
+        let strictness = report.strictness.map { outcome in
+            JSONText.object([
+                ("backup", report.receipt.isRedisStrict.map(JSONText.bool) ?? .null), ("cluster", .bool(outcome.isOn)),
+                ("set", .bool(outcome.isSet)),
+            ])
+        }
         return .object(
             [
                 ("backup", .text(report.receipt.backup)), ("keys", .unsigned(report.all)),
@@ -28,6 +34,7 @@ struct RestoreText {
                 ("dry_run", .bool(self.isDry)), ("consistent", .bool(report.receipt.isConsistent)),
                 ("newer_keys", .list(newer)), ("buckets_set", names(report.setBuckets)),
                 ("buckets_newer", names(report.newerBuckets)), ("users", report.users?.json ?? .null),
+                ("strict_redis", strictness ?? .null),
             ] + report.failures.jsonFields)
     }
 
@@ -56,6 +63,9 @@ struct RestoreText {
                 "buckets  properties set in this cluster were kept (use --overwrite to replace "
                     + "them): \(names(report.newerBuckets))"
             )
+        }
+        if report.strictness?.isSet == true {
+            lines.append("strict   strict-redis set to on, as in the original cluster")
         }
         lines += report.users?.lines ?? []
         lines += report.failures.lines

@@ -14,6 +14,8 @@ extension ExitCode {
     static let quorumMissed = ExitCode(2)
     /// There are siblings where exactly one value was asked for.
     static let siblings = ExitCode(3)
+    /// A backup with retention by age is complete, but outdated backups could not be deleted.
+    static let cleanupFailed = ExitCode(4)
     /// The command line is invalid. ArgumentParser uses the same code.
     static let usage = ExitCode(64)
     /// No node could be reached.

@@ -10,6 +10,11 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
+      # With exit code 4 the backup is stored, and only the deletion of old backups has failed.
+      podFailurePolicy:
+        rules:
+          - action: FailJob
+            onExitCodes: { containerName: backup, operator: In, values: [4] }
       # A backup that hangs must not keep the next one from starting. This is 23 hours.
       activeDeadlineSeconds: 82800
       template:
@@ -29,7 +34,7 @@ spec:
           containers:
             - name: backup
               image: gyre:0.25.0
-              command: [/usr/bin/gyre, backup, $(BACKUP_DESTINATION), --keep, "14", --max-age, 26h]
+              command: [/usr/bin/gyre, backup, $(BACKUP_DESTINATION), --keep-daily, "14", --max-age, 26h]
               # The secret has BACKUP_DESTINATION and the AWS_ variables. For a cluster with TLS and authentication, it
               # also has GYRE_TLS_CA, GYRE_USER and GYRE_SECRET.
               envFrom:
