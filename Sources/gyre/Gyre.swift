@@ -36,6 +36,7 @@ struct Gyre: AsyncParsableCommand {
               2   The quorum was not met, a timeout expired, the node was overloaded,
                   the connection was lost, or a repair, backup or count was incomplete.
               3   The key has siblings (concurrent values), but one value was required.
+              4   A backup with retention by age is complete, but old backups could not be deleted.
               64  An argument or setting is invalid or too large, or access was denied.
               69  No member of the cluster is reachable, or TLS failed.
               74  An I/O error occurred, an input file or stored data is invalid,
