@@ -12,17 +12,28 @@ import time
 import pytest
 from harness import gyre, until
 from harness.cli import ROOT, environment
+from memory_s3 import MemoryS3
 
 BUCKET = "s3://backups/shop"
 
 
+def records(node):
+    return node.gyre("status", "--json", admin=True, code=None).json()["backups"]
+
+
 def states(node):
-    """What `gyre status` says about each destination."""
-    return {state["destination"]: state for state in node.json("status", admin=True)["backups"]}
+    """What `gyre status` says about each destination that has no endpoint."""
+    return {state["destination"]: state for state in records(node) if state["endpoint"] is None}
 
 
-def exported(node, name, destination):
-    return node.metrics(f"gyre_backup_{name}_seconds").get(f'{{destination="{destination}"}}')
+def endpoints(node):
+    """What `gyre status` says about `BUCKET` at each endpoint."""
+    return {state["endpoint"]: state for state in records(node) if state["destination"] == BUCKET}
+
+
+def exported(node, name, destination, endpoint=None):
+    labels = f'destination="{destination}"' + (f',endpoint="{endpoint}"' if endpoint else "")
+    return node.metrics(f"gyre_backup_{name}_seconds").get(f"{{{labels}}}")
 
 
 def s3_settings(port):
@@ -31,7 +42,7 @@ def s3_settings(port):
 
 @contextlib.contextmanager
 def hanging_backup(nodes):
-    """Runs a backup to a store that accepts connections and never answers."""
+    """Runs a backup to a store that accepts connections and never answers. Yields the process and the endpoint."""
     command = [nodes[0].binary, "backup", BUCKET, "--timeout=20s", *(f"--node={node.address}" for node in nodes)]
     with (
         socket.create_server(("127.0.0.1", 0)) as store,
@@ -40,14 +51,14 @@ def hanging_backup(nodes):
         try:
             store.settimeout(60)
             with store.accept()[0]:
-                yield process
+                yield process, f"http://127.0.0.1:{store.getsockname()[1]}"
         finally:
             process.kill()
 
 
-def backup_with_invalid_endpoint(node, code=None):
-    """A backup that fails as soon as it has the lease."""
-    return node.gyre("backup", BUCKET, env=s3_settings("no-port"), code=code)
+def backup_with_invalid_endpoint(node, *options, code=None):
+    """A backup that fails as soon as it has the lease. Its record has no endpoint, like that of an older version."""
+    return node.gyre("backup", BUCKET, *options, env=s3_settings("no-port"), code=code)
 
 
 def test_failed_and_overdue_backups_are_reported_for_each_destination(cluster, tmp_path):
@@ -98,7 +109,8 @@ def test_link_to_a_missing_disk_stays_one_destination_and_a_failed_rotation_is_a
     (disk / first / "receipt.json").write_text("corrupt")
     node.gyre("put", "cart", "apples")
     assert "is complete, but" in node.gyre("backup", link, "--keep=1", code=74).stderr
-    assert states(node)[str(link)]["result"] == "failed"
+    state = states(node)[str(link)]
+    assert (state["result"], state["failure"]) == ("failed", "cleanup")
     assert node.json("jobs")["last_backup"]["keys"] == 1
 
 
@@ -126,34 +138,125 @@ def test_second_backup_to_s3_is_refused_until_the_first_is_interrupted(cluster):
     assert "another backup" not in backup_with_invalid_endpoint(nodes[0]).stderr
     failure = states(nodes[0])[BUCKET]["last_failure_ms"]
     assert failure
-    with hanging_backup(nodes) as running:
+    with hanging_backup(nodes) as (running, endpoint):
         assert f"another backup to {BUCKET} is running" in backup_with_invalid_endpoint(nodes[1], code=74).stderr
-        state = states(nodes[2])[BUCKET]
-        assert (state["running"], state["last_failure_ms"]) == (True, failure)
+        found = endpoints(nodes[2])
+        assert (found[endpoint]["running"], found[endpoint]["last_failure_ms"]) == (True, None)
+        assert (found[None]["running"], found[None]["last_failure_ms"]) == (False, failure)
 
         running.terminate()
         assert running.communicate(timeout=20)[1].endswith("the backup was interrupted; run it again to resume\n")
         assert running.returncode == 143
-        state = states(nodes[2])[BUCKET]
+        state = endpoints(nodes[2])[endpoint]
         assert not state["running"] and state["last_failure_ms"] > failure
         assert "another backup" not in backup_with_invalid_endpoint(nodes[0]).stderr
     assert all("hidden-secret" not in node.log_path.read_text() + (node.data / "backups.json").read_text() for node in nodes)
 
 
+def test_inconsistent_backup_is_a_failure(cluster, tmp_path):
+    nodes = cluster(3, partitions=8)
+    destination = str(tmp_path / "backups")
+    nodes[0].gyre("bucket", "set", "carts", "w=1")
+    until(lambda: "carts" in nodes[1].gyre("bucket", "list").stdout, "the second node knows the bucket")
+    nodes[0].gyre("backup", destination)
+    before = states(nodes[0])[destination]
+    assert (before["result"], before["failure"]) == ("succeeded", None)
+
+    nodes[2].kill()
+    assert not nodes[0].json("backup", destination)["consistent"]
+    state = states(nodes[1])[destination]
+    assert (state["result"], state["failure"]) == ("failed", "inconsistent")
+    assert state["last_success_ms"] == before["last_success_ms"]
+    success = state["last_success_ms"] / 1_000
+    until(lambda: (exported(nodes[1], "last_failure_timestamp", destination) or 0) > success, "the metrics show the failure")
+    assert exported(nodes[1], "last_success_timestamp", destination) == pytest.approx(success, abs=0.001)
+
+
+def test_failed_cleanup_is_a_failure_but_not_overdue(cluster):
+    (node,) = cluster(1, partitions=8)
+    with MemoryS3() as store:
+        node.gyre("backup", BUCKET, env=store.env)
+        success = endpoints(node)[store.endpoint]["last_success_ms"]
+        store.denied.add("DeleteObject")
+        node.restart(env=cluster.clock_offset(2 * 86_400))
+        node.gyre("backup", BUCKET, "--keep-daily=1", "--max-age=26h", env=store.env, code=4)
+        node.restart()
+        state = endpoints(node)[store.endpoint]
+        assert (state["result"], state["failure"], state["overdue"]) == ("failed", "cleanup", False)
+        assert state["last_success_ms"] > success + 86_400_000
+
+        with store.outage():
+            node.gyre("backup", BUCKET, env=store.env, code=74)
+        state = endpoints(node)[store.endpoint]
+        assert (state["result"], state["failure"]) == ("failed", None)
+        store.denied.clear()
+        node.gyre("backup", BUCKET, "--keep-daily=1", env=store.env)
+        state = endpoints(node)[store.endpoint]
+        assert (state["result"], state["failure"]) == ("succeeded", None)
+
+
+def test_each_endpoint_has_its_own_record_and_is_forgotten_alone(cluster, monkeypatch):
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    (node,) = cluster(1, partitions=8)
+    with MemoryS3() as local, MemoryS3() as offsite, offsite.outage():
+        node.gyre("backup", BUCKET, "--max-age=1ms", env=offsite.env, code=74)
+        node.gyre("backup", BUCKET, "--max-age=26h", env=local.env)
+    found = {endpoint: (state["result"], state["overdue"]) for endpoint, state in endpoints(node).items()}
+    assert found == {local.endpoint: ("succeeded", False), offsite.endpoint: ("failed", True)}
+    assert offsite.endpoint in node.gyre("status", "--check", code=1).stdout
+    until(lambda: exported(node, "last_success_timestamp", BUCKET, local.endpoint), "the metrics show the success")
+    assert exported(node, "last_success_timestamp", BUCKET, offsite.endpoint) == 0
+    assert exported(node, "last_success_timestamp", BUCKET) is None
+
+    node.gyre("backup", BUCKET, "--forget", code=64)
+    node.gyre("backup", BUCKET, "--forget", env={"AWS_ENDPOINT_URL": f"http://127.0.0.1:{cluster.port()}"}, code=64)
+    assert len(endpoints(node)) == 2
+    node.gyre("backup", BUCKET, "--forget", env={"AWS_ENDPOINT_URL": offsite.endpoint})
+    assert list(endpoints(node)) == [local.endpoint]
+    node.gyre("backup", BUCKET, "--forget")
+    assert records(node) == []
+
+
+def test_record_without_endpoint_passes_its_limit_to_the_first_success(cluster):
+    (node,) = cluster(1, partitions=8)
+    backup_with_invalid_endpoint(node, "--max-age=26h")
+    with MemoryS3() as store:
+        with store.outage():
+            node.gyre("backup", BUCKET, env=store.env, code=74)
+        assert endpoints(node)[None]["max_age_s"] == 93_600
+        node.gyre("backup", BUCKET, env=store.env)
+    node.restart()
+    (state,) = records(node)
+    assert (state["endpoint"], state["result"], state["max_age_s"]) == (store.endpoint, "succeeded", 93_600)
+
+
+def test_record_without_endpoint_is_retired_by_a_new_limit(cluster):
+    (node,) = cluster(1, partitions=8)
+    backup_with_invalid_endpoint(node, "--max-age=1ms")
+    until(lambda: exported(node, "max_age", BUCKET), "the metrics show the record")
+    with MemoryS3() as store, store.outage():
+        node.gyre("backup", BUCKET, "--max-age=26h", env=store.env, code=74)
+    (state,) = records(node)
+    assert (state["endpoint"], state["result"], state["max_age_s"], state["overdue"]) == (store.endpoint, "failed", 93_600, False)
+    until(lambda: exported(node, "max_age", BUCKET, store.endpoint) == 93_600, "the metrics show the new limit")
+    assert exported(node, "max_age", BUCKET) is None
+
+
 @pytest.mark.long
 def test_lease_survives_a_crash_of_all_nodes_and_expires_after_the_backup_is_killed(cluster):
     nodes = cluster(3, partitions=8)
-    with hanging_backup(nodes) as first:
+    with hanging_backup(nodes) as (first, _):
         # A stopped backup cannot take its lease again, so only the disks know of it.
         first.send_signal(signal.SIGSTOP)
         nodes.kill()
         nodes.start()
         assert "another backup holds the lease" in backup_with_invalid_endpoint(nodes[0]).stderr
     failure = states(nodes[0])[BUCKET]["last_failure_ms"]
-    with hanging_backup(nodes):
+    with hanging_backup(nodes) as (_, endpoint):
         pass
-    until(lambda: not states(nodes[0])[BUCKET]["running"], "the killed backup no longer counts as running")
-    assert states(nodes[0])[BUCKET]["last_failure_ms"] > failure
+    until(lambda: not endpoints(nodes[0])[endpoint]["running"], "the killed backup no longer counts as running")
+    assert endpoints(nodes[0])[endpoint]["last_failure_ms"] > failure
     nodes[1].kill()
     nodes[2].kill()
     assert "only 1 of 3 granted it" in backup_with_invalid_endpoint(nodes[0], code=2).stderr
