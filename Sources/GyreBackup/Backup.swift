@@ -145,6 +145,7 @@ package struct Backup: Sendable {
     private func rotate(_ destination: BackupDestination, after receipt: BackupReceipt, _ run: BackupRun) async throws
         -> [String]
     {
+        var receipt = receipt
         func report(_ failure: String) throws(CleanupFailure) {
             let text = "backup \(receipt.backup) is complete, but \(failure)"
             // If the user did not ask for any removal, this is only a warning.
@@ -162,10 +163,14 @@ package struct Backup: Sendable {
         }
         for remark in rotation.remarks { self.meter.warn(remark) }
         do {
-            try await rotation.carryOut { try await run.confirmLease() }
+            try await rotation.carryOut {
+                try await run.confirmLease()
+            } onDeletion: { name in
+                receipt.deletedBackups.append(name)
+            }
         } catch {
             try report("removing old backups failed partway: \((error as? GyreError)?.message ?? "\(error)")")
         }
-        return rotation.outdatedBackups
+        return receipt.deletedBackups
     }
 }

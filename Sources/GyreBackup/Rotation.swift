@@ -24,7 +24,7 @@ struct Rotation {
     private var backups: [String] = []
     private var files: [String] = []
     /// The complete backups among `backups`.
-    private(set) var outdatedBackups: [String] = []
+    private var outdatedBackups: [String] = []
     /// Messages about backups and files that are kept although the operator may expect them to be removed.
     private(set) var remarks: [String] = []
 
@@ -158,16 +158,19 @@ struct Rotation {
     }
 
     /// Performs the planned removals. `confirmLease` throws once another backup of this cluster may have begun.
-    func carryOut(confirmLease: () async throws -> Void) async throws {
+    /// `onDeletion` receives the name of each complete backup once its receipt is gone.
+    func carryOut(confirmLease: () async throws -> Void, onDeletion: (String) -> Void = { _ in }) async throws {
         let store = self.destination.store
         // Remove the receipt first, to invalidate the backup. Remove the marker of an unfinished folder last.
         let names =
-            [BackupNames.receipt, BackupNames.checksums, BackupNames.manifest, BackupNames.buckets, BackupNames.users]
+            [BackupNames.checksums, BackupNames.manifest, BackupNames.buckets, BackupNames.users]
             + self.owners.map(BackupNames.marker)
         for backup in self.backups {
             try await confirmLease()
             // The marker lets the next backup finish an interrupted removal. It is optional, as the store may be full.
             _ = try? store.write(ByteBuffer(), to: "\(backup)/\(BackupNames.marker(of: self.owners[0]))")
+            try store.remove("\(backup)/\(BackupNames.receipt)")
+            if self.outdatedBackups.contains(backup) { onDeletion(backup) }
             for name in names { try store.remove("\(backup)/\(name)") }
             try store.removeFolder(backup)
         }
