@@ -157,8 +157,8 @@ package struct Backup: Sendable {
             rotation = try Rotation(destination, after: receipt, retention: self.options.retention)
         } catch {
             try report(
-                "no old backups or files were removed: \(error). Make that path readable, or delete the affected "
-                    + "backup if it is no longer needed.")
+                "no old backups or files were removed: \(error). Fix that, or delete the affected backup if it is "
+                    + "no longer needed.")
             return []
         }
         for remark in rotation.remarks { self.meter.warn(remark) }

@@ -1,5 +1,3 @@
-import GyreS3
-
 /// The base of an incremental backup: the checkpoint of an interrupted backup if there is one, and otherwise the
 /// cluster's newest backup.
 struct BackupBase {
@@ -66,7 +64,7 @@ struct BackupBase {
                 return try self.destination.manifest(of: name, receipt)
             } catch {
                 // Skip an unreadable backup, because an older one can serve as the base. `Rotation` reports it.
-                guard !error.isStoreFailure || error.storeFault == .archived else { throw error }
+                guard !error.isStoreFailure || error.isArchived else { throw error }
             }
         }
         return nil

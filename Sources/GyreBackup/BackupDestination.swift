@@ -1,5 +1,4 @@
 import GyreBase
-import GyreS3
 import NIOCore
 
 /// The place where backups are kept.
@@ -54,7 +53,7 @@ package struct BackupDestination: Sendable {
                 let receipt = try self.receipt(of: name)
                 if isWanted(receipt) { return (name, receipt) }
             } catch {
-                guard !error.isStoreFailure || error.storeFault == .archived else { throw error }
+                guard !error.isStoreFailure || error.isArchived else { throw error }
             }
         }
         return nil

@@ -14,6 +14,8 @@ package struct BackupError: Error, CustomStringConvertible {
 
     /// Such an error does not imply that a backup is damaged.
     package var isStoreFailure: Bool { self.storeFault != nil }
+    /// Whether a file cannot be read because of its storage class. Other backups may still be readable.
+    package var isArchived: Bool { self.storeFault == .archived }
 
     package init(_ description: String) { self.description = description }
 

@@ -49,7 +49,7 @@ struct DirectoryStore: BackupStore {
         let files = "\(self.path)/\(BackupNames.files)"
         try Self.createParents(of: self.path)
         try Self.create(self.path)
-        try Self.createInside(files)
+        try Self.create(files)
         let lock = try DirectoryLock(directory: self.path)
         for name in try Self.names(in: files) where BackupNames.isUnfinished(name) { unlink("\(files)/\(name)") }
         return lock
@@ -144,7 +144,7 @@ struct DirectoryStore: BackupStore {
 
     func write(_ bytes: ByteBuffer, to file: String) throws(BackupError) -> FileTag? {
         let path = "\(self.path)/\(file)"
-        try Self.createInside(Directories.parent(of: path))
+        try Self.create(Directories.parent(of: path))
         do throws(FileError) {
             let output = try AtomicFile(path, mode: 0o600, temporaryName: .suffix(Self.unfinishedSuffix))
             Ownership.inherit(path, descriptor: output.descriptor)
@@ -168,20 +168,14 @@ struct DirectoryStore: BackupStore {
         guard rmdir(path) == 0 || errno == ENOTEMPTY else { throw BackupError("remove the directory", path) }
     }
 
-    /// Creates a directory unless it exists. Returns whether it was created.
-    @discardableResult
-    private static func create(_ path: String, mode: mode_t = 0o700) throws(BackupError) -> Bool {
-        guard mkdir(path, mode) == 0 else {
-            guard errno == EEXIST else { throw BackupError("create the directory", path) }
-            return false
+    /// Creates a directory unless it exists.
+    private static func create(_ path: String, mode: mode_t = 0o700) throws(BackupError) {
+        if mkdir(path, mode) == 0 {
+            Ownership.inherit(directory: path)
+            try Self.sync(path + "/..")
+        } else if errno != EEXIST {
+            throw BackupError("create the directory", path)
         }
-        try Self.sync(path + "/..")
-        return true
-    }
-
-    /// Creates a directory within the destination.
-    private static func createInside(_ path: String) throws(BackupError) {
-        if try Self.create(path) { Ownership.inherit(directory: path) }
     }
 
     private static func createParents(of path: String) throws(BackupError) {

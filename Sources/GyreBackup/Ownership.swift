@@ -1,7 +1,7 @@
 import Glibc
 import GyreSystem
 
-/// Gives what root creates in a destination to the owner of the enclosing directory, so that this user's later backups
+/// Gives what root creates for a backup to the owner of the enclosing directory, so that this user's later backups
 /// can read and delete it.
 enum Ownership {
     /// Changes the owner of a file that this process has just created at `path`.

@@ -16,10 +16,11 @@ package struct BackupSummary: Sendable {
     }
 
     /// One line for each destination that has a maximum age. Of the other destinations, only the most recently used
-    /// gets a line.
+    /// gets a line. A destination with several endpoints has a line for each.
     package var lines: [String] {
         let manual = self.records.filter { $0.maxAgeMilliseconds == nil }.max { $0.updated < $1.updated }
-        return self.records.filter { $0.maxAgeMilliseconds != nil || $0 == manual }.map(self.line)
+        let shown = self.records.filter { $0.maxAgeMilliseconds != nil || $0 == manual }.map(\.location)
+        return self.records.filter { shown.contains($0.location) }.map(self.line)
     }
 
     /// A sentence for each destination that is overdue.

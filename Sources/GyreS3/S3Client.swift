@@ -116,7 +116,7 @@ package final class S3Client: Sendable {
         let request = S3Request(operation: .getRetention, key: key)
         let reply = try self.perform(request)
         do throws(RequestFailure) {
-            return try S3Retention(reply.document)
+            return try S3Retention(reply)
         } catch {
             throw self.error(error, in: request)
         }

@@ -1,6 +1,7 @@
 package import GyreBase
 import GyreSystem
 import NIOCore
+import NIOHTTP1
 
 /// The Object Lock retention of an object.
 package struct S3Retention: Equatable, Sendable {
@@ -16,10 +17,13 @@ package struct S3Retention: Equatable, Sendable {
     }
 
     /// Reads a successful reply to GetObjectRetention. Returns nil if it states no retention.
-    init?(_ document: XMLNode?) throws(RequestFailure) {
-        guard let document, Self.rootNames.contains(document.name) else { return nil }
-        let mode = document["Mode"] ?? ""
-        let date = document["RetainUntilDate"] ?? ""
+    ///
+    /// A store that ignores the query returns the object, and may state its retention in the headers.
+    init?(_ reply: Reply) throws(RequestFailure) {
+        let document = reply.document.flatMap { Self.rootNames.contains($0.name) ? $0 : nil }
+        let headers = reply.head.headers
+        let mode = document?["Mode"] ?? headers.first(name: "x-amz-object-lock-mode") ?? ""
+        let date = document?["RetainUntilDate"] ?? headers.first(name: "x-amz-object-lock-retain-until-date") ?? ""
         if mode.isEmpty { return nil }
         guard Self.isMode(mode), let until = RFC3339.parse(date) else {
             throw RequestFailure.notS3("the reply has an invalid retention mode or date")

@@ -107,6 +107,7 @@ struct BackupCommand: AsyncParsableCommand {
                 self.forget && (hasBackupOptions || self.viewCount > 0),
                 "--forget cannot be used with other backup options"
             ),
+            (self.s3KmsKey == "", "--s3-kms-key must not be empty"),
             (self.viewCount > 1, "use only one of --list, --verify, --keys and --get"),
             (
                 hasBackupOptions && self.viewCount > 0 && !self.list,
@@ -211,7 +212,8 @@ struct MaxAgeText: ExpressibleByArgument {
 extension BackupReceipt {
     /// A human-readable statement of whether the backup is a consistent cut.
     var consistencyText: String {
-        self.isConsistent ? "consistent" : "not consistent: the backup may contain parts of transactions"
+        self.isConsistent
+            ? "consistent" : "not consistent: the backup may miss writes and contain parts of transactions"
     }
 
     /// The receipt as human-readable lines.

@@ -45,7 +45,7 @@ struct BackupViews {
         for name in try self.place.all() {
             var fault: String?
             do throws(BackupError) { try verifier.verify(try StoredBackup(self.place.destination, name)) } catch {
-                guard !error.isStoreFailure else { throw error }
+                guard !error.isStoreFailure || error.isArchived else { throw error }
                 fault = "\(error)"
                 damaged.append(name)
             }

@@ -140,6 +140,7 @@ def test_backup_by_root_leaves_the_directory_usable_for_its_owner(cluster):
     store = Path(cluster.cleanup.enter_context(tempfile.TemporaryDirectory(prefix="gyre-test-")))
     os.chown(store, NOBODY, NOBODY)
     node.gyre("backup", store)
+    node.gyre("backup", store / "manual/shop")
     assert {(path.stat().st_uid, path.stat().st_gid) for path in store.rglob("*")} == {(NOBODY, NOBODY)}
 
     site.fill(KEYS[:1], ", changed")

@@ -229,3 +229,8 @@ def test_moved_backup_keeps_its_data_files(cluster, s3, tmp_path, kind, folder):
     Destination(f"{moved.url}/{name}", destination.env).restore(site, "--overwrite")
     assert site.missing(KEYS) == 0
     destination.inspect("--verify")
+
+    # The folder then has data files of its own, and still needs those of the destination.
+    site.fill(KEYS, ", changed again")
+    moved.backup(site)
+    assert len(moved.inspect("--verify", "--json").json()) == 2
