@@ -9,6 +9,7 @@ extension FakeHost: RepairHost {
     var localExchangeCount: Int { self.begunExchanges.count }
     var removedNodes: [NodeID] { [] }
     var isChangingReplicas: Bool { false }
+    var isFetchPaused: Bool { false }
 
     func isPeerRebuilding(_ node: NodeID) -> Bool { false }
     func nameOf(_ node: NodeID) -> String { "\(node)" }
