@@ -177,7 +177,8 @@ struct BackupFilesTests {
         _ = try await former.copy()
         var cluster = try self.cluster(keys: 5)
         cluster.clock += 100_000
-        let remarks = try Rotation(cluster.destination, after: try await cluster.backUp(), retention: Retention()).remarks
+        let remarks = try Rotation(cluster.destination, after: try await cluster.backUp(), retention: Retention())
+            .remarks
         #expect(remarks.count == 1 && remarks[0].hasSuffix("delete memory/files/00000000000000b2*"))
     }
 

@@ -27,10 +27,13 @@ struct RemovedOwnerTests {
     }
 
     /// Lowers N by one. One future owner lacks a write and has promised a higher ballot, and another is removed.
-    private func lowerReplicas(from count: Int, reads: QuorumSize) throws -> (key: StrictKey, owner: Int) {
+    /// Before `FormatVersion.ringCancellation`, the change continues without that owner.
+    private func lowerReplicas(from count: Int, reads: QuorumSize, format: FormatVersion = .gaps) throws -> (
+        key: StrictKey, owner: Int
+    ) {
         let majority = count / 2 + 1
         let cluster = try TestCluster(
-            count: count, replicas: count, reads: majority, writes: majority, given: .replicas)
+            count: count, replicas: count, reads: majority, writes: majority, format: format, given: .replicas)
         try cluster.set(0, .sloppy(false), .reads(reads), bucket: "redis")
         cluster.advance(.seconds(4))
         let key = try StrictKey(in: cluster)
@@ -68,6 +71,15 @@ struct RemovedOwnerTests {
         let (key, owner) = try self.lowerReplicas(from: 4, reads: .all)
         try self.advance(key.cluster) { $0.node.isRingSettled }
         #expect(key.cluster.nodes[owner].node.counters.strictVerifications > 0)
+        #expect(values(key.get(at: owner)) == ["acknowledged"])
+    }
+
+    @Test(arguments: [3, 4])
+    func isCanceledWhenAFutureOwnerIsRemoved(count: Int) throws {
+        let (key, owner) = try self.lowerReplicas(from: count, reads: .standard, format: .newest)
+        #expect(!key.get(at: owner).isNotFound)
+        try self.advance(key.cluster) { $0.node.isRingSettled }
+        #expect(key.cluster.nodes[owner].node.ringState.replicas ?? count == count)
         #expect(values(key.get(at: owner)) == ["acknowledged"])
     }
 

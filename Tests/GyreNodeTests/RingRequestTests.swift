@@ -47,12 +47,12 @@ import Testing
         #expect(remove(isForced: true) == nil)
     }
 
-    @Test func leavingCannotBeTakenBack() throws {
+    @Test func aJoinDoesNotTakeBackALeave() throws {
         let cluster = try TestCluster(count: 3)
         cluster.nodes[1].diskStuck = true
         _ = cluster.ask(0, .admin(.ring(.leave(cluster.ids[0], isForced: true))))
         let again = self.reason(cluster.ask(0, .admin(.ring(.join(cluster.ids[0])))))
-        #expect(again.contains("is leaving, which cannot be undone"), "\(again)")
+        #expect(again.contains("'gyre cancel' keeps it"), "\(again)")
     }
 
     @Test(

@@ -9,8 +9,10 @@ struct ClusterModeTests {
     private let cluster: RedisCluster
 
     /// Node 0 takes its slots first, and so is the listing node.
-    init() throws {
-        self.cluster = try RedisCluster(nodes: 4)
+    init() throws { try self.init(format: .newest) }
+
+    private init(format: FormatVersion) throws {
+        self.cluster = try RedisCluster(nodes: 4, format: format)
         for node in 0..<4 { self.cluster.beginSentinel(node, isClusterNode: node == 0) }
         try self.cluster.wait(.seconds(1))
         for node in 1..<4 { self.cluster.beginSentinel(node, isClusterNode: true) }
@@ -302,12 +304,14 @@ struct ClusterModeTests {
     }
 
     @Test func olderSentinelsAreOfferedOnlyTheListingNode() throws {
-        try self.cluster.kill(3)
-        try self.cluster.start(3, format: FormatVersion(rawValue: 24))
-        self.cluster.beginSentinel(3)
-        try self.cluster.wait(.seconds(5))
-        let others = try self.ask(3, "SENTINEL SENTINELS shop")
+        // A node can go back only from a format that has not changed its disk.
+        let older = try Self(format: .gaps)
+        try older.cluster.kill(3)
+        try older.cluster.start(3, format: FormatVersion(rawValue: 24))
+        older.cluster.beginSentinel(3)
+        try older.cluster.wait(.seconds(5))
+        let others = try older.ask(3, "SENTINEL SENTINELS shop")
         #expect(others.hasPrefix("*1 ") && others.contains("$4 port $4 7000"))
-        #expect(try Set(self.owners(at: 1)) == [0, 1, 2])
+        #expect(try Set(older.owners(at: 1)) == [0, 1, 2])
     }
 }

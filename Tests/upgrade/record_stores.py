@@ -229,7 +229,9 @@ def format27(cluster):
     nodes.wait_until_healthy()
     nodes[1].pause()
     nodes[0].gyre("leave", "n3", "--force", admin=True)
-    until(lambda: any(node["counters"] and node["counters"]["ring_changing"] for node in nodes[0].json("status")["nodes"]), "it is proposed")
+    until(
+        lambda: any(node["counters"] and node["counters"]["ring_changing"] for node in nodes[0].json("status")["nodes"]), "it is proposed"
+    )
     nodes.kill()
     pack(nodes, "format27")
 

@@ -54,9 +54,8 @@ extension PeerMessage {
             .lock(.withdraw) where format < .ballots:
             return nil
         case .lock(.renew) where format < .renewals: return nil
-        case .tombstones where format < .tombstoneGC,
-            .published where format < .messages:
-            return nil
+        case .tombstones where format < .tombstoneGC: return nil
+        case .published where format < .messages: return nil
         case .access where format < .access,
             .forward(_, _, .admin(.access)) where format < .access,
             .forward(_, _, .admin(.login)) where format < .access:

@@ -198,7 +198,7 @@ struct TrackingClusterTests {
     }
 
     @Test func anOlderNodeRefusesTrackingAndEmptiesCaches() throws {
-        let cluster = try RedisCluster(nodes: 3)
+        let cluster = try RedisCluster(nodes: 3, format: .tracking)
         let client = try cluster.track()
         try cluster.kill(2)
         try cluster.start(2, format: .backupCuts)

@@ -89,7 +89,7 @@ def test_a_leave_is_withdrawn_before_it_starts_but_not_after_the_ring_has_change
 def test_a_canceled_join_stays_canceled_when_its_frozen_proposer_resumes(cluster, delay):
     nodes = cluster(4)
     assert set(nodes[0].client().pipeline([["SET", key, key] for key in KEYS])) == {"OK"}
-    proposer, other = sorted(nodes, key=lambda node: members(node)[node.name]["id"])[:2]
+    proposer, other = sorted(nodes, key=lambda node: members(node)[node.name]["node"])[:2]
     add_held_node(nodes)
     other.gyre("join", "n5", admin=True)
     time.sleep(delay)
@@ -174,7 +174,9 @@ def test_can_stop_names_the_blockers_and_lets_nodes_take_turns(cluster):
     nodes[2].start()
     nodes.wait_until_healthy()
     first, second = sorted(nodes[:2], key=lambda node: members(node)[node.name]["node"])
-    waits = together(*(lambda node=node: node.json("can-stop", "--wait", "--delay=2s", "--wait-max=3s", code=None) for node in (first, second)))
+    waits = together(
+        *(lambda node=node: node.json("can-stop", "--wait", "--delay=2s", "--wait-max=3s", code=None) for node in (first, second))
+    )
     assert [wait["blockers"] for wait in waits] == [[], [{"name": first.name, "cause": "stopping"}]]
 
     # The partitions have no quorum left, so one more stop changes nothing.
