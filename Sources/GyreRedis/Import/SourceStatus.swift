@@ -78,6 +78,13 @@ package struct SourceStatus: Sendable {
     /// The end of the server's replication stream.
     package var offset: Int64 { self.fields["master_repl_offset"].flatMap { Int64($0) } ?? 0 }
 
+    /// The policy by which the server deletes keys to stay below its memory limit; nil if it never does.
+    package var evictionPolicy: Substring? {
+        guard let policy = self.fields["maxmemory_policy"], policy != "noeviction", self.fields["maxmemory"] != "0"
+        else { return nil }
+        return policy
+    }
+
     /// Database 0 and all others that have keys, in order.
     package var databases: [Int] {
         let used = self.fields.keys.filter { $0.hasPrefix("db") }.compactMap { UInt32($0.dropFirst(2)) }

@@ -148,6 +148,12 @@ final class RedisImport {
 
     /// Returns a snapshot of the server, or the server itself if its keys must be read with `SCAN`.
     private func open(_ server: SourceServer, _ status: SourceStatus) async throws -> any KeySource {
+        if let policy = status.evictionPolicy {
+            self.meter.warn(
+                "\(server.address) evicts keys (maxmemory-policy \(TerminalText.escaped(String(policy)))), but Gyre "
+                    + "never does, so a cache grows until the disks are full. Give its keys a default TTL, for "
+                    + "example with 'gyre bucket set redis ttl=7d'.")
+        }
         if let shard = status.shard {
             self.meter.warn(
                 "\(server.address) serves \(shard.servedCount) of the \(ClusterShard.slotCount) hash slots of a "

@@ -42,6 +42,13 @@ def stays_behind(process, reason):
     assert IN_SYNC not in process.log().split(reason, 1)[1], process.log()[-450:]
 
 
+@pytest.mark.parametrize(("policy", "warns"), [("allkeys-lru", True), ("noeviction", False)])
+def test_an_import_from_a_cache_warns_that_gyre_never_evicts(nodes, redis_server, policy, warns):
+    source = redis_server("--maxmemory", "100mb", "--maxmemory-policy", policy)
+    write(source, "page", 3)
+    assert ("default TTL" in nodes[0].gyre("import", source.url).stderr) == warns
+
+
 def test_a_replica_without_its_primary_is_not_in_sync(cluster, gyre, ours, replicated):
     primary, replica = replicated()
     write(primary, "early")
