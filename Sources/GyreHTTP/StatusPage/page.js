@@ -1,6 +1,7 @@
 "use strict";
 const $ = (id) => document.getElementById(id);
-const palette = ["#2f6fed", "#e8862a", "#1f9d61", "#b0479b", "#d2463f", "#0e9aa7", "#8a6d1d", "#6657d9", "#5b7a2c", "#c25e86"];
+// Red is reserved for nodes that are down.
+const palette = ["#2f6fed", "#e8862a", "#1f9d61", "#b0479b", "#0e9aa7", "#8a6d1d", "#6657d9", "#5b7a2c", "#4f7391", "#86628f"];
 const view = { nodes: [], colours: new Map(), serving: null, seconds: [], lastAnswer: 0, repair: null, title: "Gyre" };
 
 async function ask(path, options, patience = 4000) {
