@@ -25,9 +25,9 @@ struct AuthCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: ArgumentHelp("New mode: off, audit or on. Omit it to show the current mode.", valueName: "mode"))
     var mode: String?
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard let mode, AccessMode(text: mode) == nil else { return }

@@ -27,7 +27,6 @@ struct UserCommand: AsyncParsableCommand {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Add a user and print the generated secret. The secret is shown only once.")
-        @OptionGroup var cluster: ClusterOptions
         @OptionGroup var password: PasswordOptions
         @Option(name: .customLong("grant"), help: "Permissions to grant, such as read,write:carts. Can be repeated.")
         var grants: [String] =
@@ -35,6 +34,7 @@ struct UserCommand: AsyncParsableCommand {
         @Flag(help: "Do not create a secret. The user authenticates with a certificate from 'gyre certs user'.")
         var noSecret = false
         @Argument(help: "The user's name.") var name: String
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -74,8 +74,8 @@ struct UserCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "show", abstract: "Show one user.")
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -90,9 +90,9 @@ struct UserCommand: AsyncParsableCommand {
 
     struct GrantTo: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "grant", abstract: "Grant permissions to a user.")
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
         @Argument(help: "Permissions to grant, such as read,write:carts.") var grants: [String]
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await changeUser(self.cluster, self.name) { try self.grants.map { .grant(try parsedGrant($0)) } }
@@ -104,9 +104,9 @@ struct UserCommand: AsyncParsableCommand {
             commandName: "revoke",
             abstract: "Revoke permissions from a user.",
             discussion: "A revocation overrides any grant made to the same user concurrently on another node.")
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
         @Argument(help: "Permissions to revoke, such as write:carts.") var grants: [String]
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await changeUser(self.cluster, self.name) { try self.grants.map { .revoke(try parsedGrant($0)) } }
@@ -123,10 +123,10 @@ struct UserCommand: AsyncParsableCommand {
                 own secret.
                 """
         )
-        @OptionGroup var cluster: ClusterOptions
         @OptionGroup var password: PasswordOptions
         @Flag(help: "Invalidate the old secret instead of creating a new one.") var dropOld = false
         @Argument(help: "The user's name.") var name: String
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -140,23 +140,23 @@ struct UserCommand: AsyncParsableCommand {
 
     struct Enable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "enable", abstract: "Enable a disabled user.")
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
         func run() async throws { try await changeUser(self.cluster, self.name) { [.enable] } }
+        @OptionGroup var cluster: ClusterOptions
     }
 
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable", abstract: "Disable a user and close their connections.")
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
         func run() async throws { try await changeUser(self.cluster, self.name) { [.disable] } }
+        @OptionGroup var cluster: ClusterOptions
     }
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a user.")
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "The user's name.") var name: String
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in

@@ -37,7 +37,6 @@ struct BackupCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(
         help:
             "Directory or s3://BUCKET/PREFIX that holds the backups. To inspect one backup, you can also give its subdirectory.",
@@ -88,6 +87,7 @@ struct BackupCommand: AsyncParsableCommand {
     @Option(help: "With --keys or --get: look only in this bucket.") var bucket: String?
     @Option(help: "With --keys: list only the keys that start with this prefix.") var prefix: String?
     @Flag(help: "With --get: print only the raw bytes of the value.") var raw = false
+    @OptionGroup var cluster: ClusterOptions
 
     private var viewCount: Int { [self.list, self.verify, self.keys, self.get != nil].count { $0 } }
 

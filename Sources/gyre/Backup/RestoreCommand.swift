@@ -30,7 +30,6 @@ struct RestoreCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(
         help: "Directory or s3://BUCKET/PREFIX that holds the backups, or the subdirectory of one backup.",
         completion: .directory, transform: HomePath.expanded)
@@ -56,6 +55,7 @@ struct RestoreCommand: AsyncParsableCommand {
     @Flag(help: "Do not restore users or the authentication mode.") var noUsers = false
     @Flag(help: "Report what would be restored, without changing anything.") var dryRun = false
     @OptionGroup var role: InstanceRoleFlag
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         // An empty prefix usually comes from an unset variable in a script.

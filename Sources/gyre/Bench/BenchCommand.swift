@@ -58,7 +58,6 @@ struct BenchCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(help: "Mix of operations to run, as described in 'gyre help bench'.")
     var workload = BenchWorkload.mixed
     @Option(help: ArgumentHelp("Number of concurrent clients.", valueName: "count"))
@@ -131,6 +130,7 @@ struct BenchCommand: AsyncParsableCommand {
             "Compare the throughput with an earlier run that was saved to this file with --out.", valueName: "file"),
         completion: .file(), transform: HomePath.expanded)
     var compare: String?
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await reportingFailures(json: self.cluster.json) {

@@ -27,12 +27,12 @@ struct CanStopCommand: AsyncParsableCommand {
             the node itself does not.
             """)
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: "Name or node ID of the node. Default: the node that the command connects to.") var name: String?
     @Flag(help: "Wait until the node can stop.") var wait = false
     @Option(help: "With --wait, the minimum time to wait, in which clients move to other nodes.")
     var delay = TimeText(seconds: 30)
     @Option(help: "With --wait, the maximum time to wait.") var waitMax = TimeText(seconds: 59 * 60)
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -37,10 +37,10 @@ struct JoinCommand: AsyncParsableCommand {
             it as a new member instead.
             """)
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: "Name or node ID of the waiting node. Omit it to list the joining nodes.") var name: String?
     @Flag(help: "Wait until the node has received its share of the data.") var wait = false
     @OptionGroup var space: SpaceFlag
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -111,11 +111,11 @@ struct LeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave", abstract: "Decommission a running node: move its data to other nodes and stop it.")
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: "Name or node ID of the node.") var name: String
     @Flag(help: "Show progress and wait until the node has left.") var wait = false
     @Flag(help: "Proceed even if fewer than N nodes would remain (N is the number of replicas).") var force = false
     @OptionGroup var space: SpaceFlag
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -163,7 +163,6 @@ struct RemoveCommand: AsyncParsableCommand {
             status could not be read.
             """)
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: ArgumentHelp("Names or node IDs of the nodes.", valueName: "name")) var names: [String]
     @Flag(help: "Wait until the replicas have been rebuilt on other nodes.") var wait = false
     @Flag(
@@ -172,6 +171,7 @@ struct RemoveCommand: AsyncParsableCommand {
             than N nodes would remain.
             """)
     var force = false
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in
@@ -246,11 +246,11 @@ struct ReplaceCommand: AsyncParsableCommand {
             the nodes to be up. If the old node returns first, it keeps its position.
             """)
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: "Name or node ID of the node to replace.") var old: String
     @Option(name: .customLong("with"), help: "Name or node ID of the new node.") var new: String
     @Flag(help: "Wait until the replacement is complete.") var wait = false
     @Flag(help: "Proceed even if the old node is down and has the last copy of some keys.") var force = false
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -19,13 +19,13 @@ struct PlanCommand: AsyncParsableCommand {
             any. With --json, 'waiting_for' lists the nodes that are down and would block the change.
             """)
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(
         help: """
             One or more of 'join NAME', 'leave NAME' and 'remove NAME', or 'replicas N'. Omit them to show the \
             progress of the current change.
             """)
     var words: [String] = []
+    @OptionGroup var cluster: ClusterOptions
 
     private func actions() throws -> [RingAction] {
         if let word = self.words.first, !["join", "leave", "remove"].contains(word) {
@@ -150,9 +150,9 @@ struct CommitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "commit", abstract: "Apply a plan from 'gyre plan', unless the ring has changed since.")
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: "The plan hash from the last line of 'gyre plan'.") var hash: String
     @OptionGroup var space: SpaceFlag
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -22,7 +22,6 @@ struct RegionCommand: AsyncParsableCommand {
                 """
         )
 
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "Name of the other region.") var region: String
         @Argument(help: "HOST:PORT of one or more nodes in that region.") var address: [String]
         @Flag(
@@ -33,6 +32,7 @@ struct RegionCommand: AsyncParsableCommand {
         var merge = false
         @Option(name: .customLong("for"), help: "Timeout for comparing the two clusters, such as 30s or 10m.")
         var most = TimeText(seconds: 3_600)
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             let seeds = try self.address.words.map { text in
@@ -59,9 +59,9 @@ struct RegionCommand: AsyncParsableCommand {
                 restarted with empty data directories.
                 """)
 
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "Name of the other region.") var region: String
         @Flag(help: "Remove a running region even if it has writes that are not yet replicated.") var force = false
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await RegionCommand.change(
@@ -75,9 +75,9 @@ struct RegionCommand: AsyncParsableCommand {
             commandName: "wait", abstract: "Wait until all writes acknowledged so far have reached every region."
         )
 
-        @OptionGroup var cluster: ClusterOptions
         @Option(name: .customLong("for"), help: "Maximum time to wait, such as 30s or 10m.") var most = TimeText(
             seconds: 3_600)
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in

@@ -23,7 +23,6 @@ struct RepairCommand: AsyncParsableCommand {
     private static let stallMax = Duration.seconds(150)
     private static let pollInterval = Duration.milliseconds(200)
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(help: "Repair only the keys in this bucket.") var bucket: String?
     @Option(help: "Repair only this partition (numbered from 0).") var partition: UInt32?
     @Option(help: "Run only the comparisons that involve this node, or accept only its loss (name or node ID).")
@@ -35,6 +34,7 @@ struct RepairCommand: AsyncParsableCommand {
 
     @Flag(help: "Give up the data that damaged nodes cannot recover, and continue with the copies that remain.")
     var acceptLoss = false
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         if self.acceptLoss,

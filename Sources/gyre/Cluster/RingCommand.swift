@@ -22,9 +22,9 @@ struct RingCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(help: "Bucket that contains the key.") var bucket = "default"
     @Argument(help: "Key to locate. Omit it to show the whole ring.") var key: KeyText?
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -23,7 +23,6 @@ struct StatusCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Flag(help: "Also show removed nodes. --json always includes them.") var all = false
     @Flag(help: "Print one line and report the cluster's health in the exit code.") var check = false
     @Flag(help: "Do not count an overdue backup as a problem, for example during a rolling restart.")
@@ -32,6 +31,7 @@ struct StatusCommand: AsyncParsableCommand {
     @Flag(help: "Show Bloom filter statistics instead: lookups and SSTable reads avoided on each node.")
     var bloom = false
     @Option(help: "Refresh interval for --watch, at least 100ms.") var interval = TimeText(seconds: 1)
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard self.interval.milliseconds >= 100 else { throw ValidationError("--interval must be at least 100ms") }

@@ -32,9 +32,9 @@ struct StrictRedisCommand: AsyncParsableCommand {
 
     private static let pollInterval = Duration.milliseconds(50)
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: "New value: on or off. Omit it to show the current state.", completion: .list(["on", "off"]))
     var value: String?
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard let value, SwitchText.value(value) == nil else { return }

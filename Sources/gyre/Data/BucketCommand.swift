@@ -23,8 +23,8 @@ struct BucketCommand: AsyncParsableCommand {
                 """
         )
 
-        @OptionGroup var cluster: ClusterOptions
         @Flag(help: "Also list every bucket that contains keys, and add a KEYS column.") var all = false
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -64,8 +64,8 @@ struct BucketCommand: AsyncParsableCommand {
             abstract: "Show the properties of a bucket, including those that use the default."
         )
 
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "Name of the bucket.") var bucket: String
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in
@@ -104,12 +104,12 @@ struct BucketCommand: AsyncParsableCommand {
                 """
         )
 
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "Name of the bucket.") var bucket: String
         @Argument(help: ArgumentHelp("Properties to set, such as r=1 ttl=7d.", valueName: "property=value"))
         var assignments: [String]
         @Flag(help: "Move the home region immediately, without waiting for the old one's last writes.") var force =
             false
+        @OptionGroup var cluster: ClusterOptions
 
         private var others: [String] { self.assignments.filter { !$0.hasPrefix("home=") } }
 
@@ -150,8 +150,8 @@ struct BucketCommand: AsyncParsableCommand {
                 """
         )
 
-        @OptionGroup var cluster: ClusterOptions
         @Argument(help: "Name of the bucket.") var bucket: String
+        @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in

@@ -17,7 +17,6 @@ struct CollectionCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
     @OptionGroup var quorums: QuorumOptions
     @Option(parsing: .unconditionalSingleValue, help: "Add a member to a set. Can be repeated.") var add: [String] =
@@ -37,6 +36,7 @@ struct CollectionCommand: AsyncParsableCommand {
     var append: [String] = []
     @Option(parsing: .unconditionalSingleValue, help: "Add an element to the front of a list. Can be repeated.")
     var prepend: [String] = []
+    @OptionGroup var cluster: ClusterOptions
 
     /// Checks the changes early, so that an error is shown with the usage of this command instead of the usage of
     /// `gyre`.

@@ -20,8 +20,8 @@ struct ExplainCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -18,7 +18,6 @@ struct GetCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
     @Option(
         name: [.customLong("r"), .customLong("reads")],
@@ -32,6 +31,7 @@ struct GetCommand: AsyncParsableCommand {
     var strict = false
     @Flag(help: "Print only the bytes of the value. Exits with code 3 if there are siblings.") var raw = false
     @Flag(help: "Print the value's metadata and causal context instead of the value.") var head = false
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard !(self.raw && (self.head || self.cluster.json)) else {

@@ -15,10 +15,10 @@ struct IncrementCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
     @OptionGroup var quorums: QuorumOptions
     @Option(name: .long, parsing: .unconditional, help: "Amount to add. Can be negative.") var by: Int64 = 1
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -24,11 +24,11 @@ struct KeysCommand: AsyncParsableCommand {
     /// The maximum number of keys requested per page.
     private static let pageMax = 1_000
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(help: "Bucket to list.") var bucket = "default"
     @Option(help: "List only keys that start with this prefix.") var prefix = ""
     @Option(help: "Approximate maximum number of keys to print.") var limit: Int?
     @Option(help: "Cursor returned by a previous listing.") var cursor: String?
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard self.limit ?? 1 > 0 else { throw ValidationError("--limit must be at least 1") }

@@ -24,7 +24,6 @@ struct PutCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @OptionGroup var target: KeyOptions
     @Argument(help: "Value to store, or - to read it from standard input.") var value: String?
     @Option(help: "Read the value from a file.", completion: .file(), transform: HomePath.expanded) var file: String?
@@ -45,6 +44,7 @@ struct PutCommand: AsyncParsableCommand {
             fallback nodes are standing in for the key's owners.
             """)
     var ifAbsent = false
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard !(self.value.map(KeyText.isMarked) ?? false) else {
@@ -109,7 +109,6 @@ struct DeleteCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(help: "Bucket that contains the key.") var bucket = "default"
     @Argument(help: "Key to delete, either literally or as printed by 'gyre keys'.") var key: KeyText?
     @Option(help: "Delete all keys that start with this prefix.") var prefix: String?
@@ -121,6 +120,7 @@ struct DeleteCommand: AsyncParsableCommand {
     // `.unconditional` takes the next word as the value even if it begins with a dash, as one context in 64 does.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard !(self.strict && self.pw != nil) else {

@@ -21,13 +21,13 @@ struct WatchCommand: AsyncParsableCommand {
             "list the keys again" (the event list_anew in JSON).
             """)
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(help: "Show only this bucket. Redis database 0 is the bucket 'redis'. Default: all buckets.") var bucket:
         String?
     @Option(help: "Show only keys that start with this prefix.") var prefix = ""
     @Option(help: "Feed token of the last event that you processed. Default: start from now.") var from: String?
     @Flag(help: "Show only the bucket, the key and whether it was changed or deleted. Values are not transferred.")
     var keysOnly = false
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

@@ -21,11 +21,11 @@ struct TopCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(help: "Number of keys in each list, from 1 to 100. The live view shows only as many as fit on the screen.")
     var count = 10
     @Flag(help: "Print once and exit, even on a terminal.") var once = false
     @Option(help: "Refresh interval, at least 100ms.") var interval = TimeText(seconds: 1)
+    @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
         guard (1...LargestKeys.countMax).contains(self.count) else {

@@ -18,12 +18,12 @@ struct ReplicasCommand: AsyncParsableCommand {
             before 0.7.0 cannot open the data directories.
             """)
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(help: "The new N, from 1 to 7. Omit it to show the current N.") var count: String?
     @Flag(help: "Apply the plan without asking for confirmation.") var yes = false
     @Flag(help: "Show progress and wait until the change is complete.") var wait = false
     @Flag(help: "Proceed even if the plan reports a risk.") var force = false
     @OptionGroup var space: SpaceFlag
+    @OptionGroup var cluster: ClusterOptions
 
     private static func count(_ words: ArraySlice<String>) throws -> Int {
         guard words.count == 1, let count = words.first.flatMap({ Int($0) }), ReplicasChange.counts.contains(count)

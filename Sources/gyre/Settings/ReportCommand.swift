@@ -18,11 +18,11 @@ struct ReportCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Option(
         help: "File to create, or '-' for standard output. It must not exist yet. Default: gyre-report-TIME.json.",
         completion: .file(), transform: HomePath.expanded)
     var output: String?
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         try await self.cluster.withClient { client in

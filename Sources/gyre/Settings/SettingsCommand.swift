@@ -29,9 +29,9 @@ struct SettingsCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show the value and origin of each setting.")
 
-        @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
         @Argument(help: "Settings to show. Default: all.") var names: [String] = []
+        @OptionGroup var cluster: ClusterOptions
 
         func validate() throws {
             let known = ServeSettings.names.union(["config", "hold"]).union(ServeSettings.aliases.keys)
@@ -62,12 +62,12 @@ struct SettingsCommand: AsyncParsableCommand {
                 To make a change permanent, also add it to the node's configuration.
                 """)
 
-        @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
         @Argument(
             help: ArgumentHelp("Settings and their new values, such as slow=50ms pace=20%.", valueName: "setting=value")
         )
         var assignments: [String]
+        @OptionGroup var cluster: ClusterOptions
 
         func validate() throws {
             do { try SettingsInForce.check(SettingsChange(self.assignments.map(SettingsCommand.item))) } catch let error
@@ -87,9 +87,9 @@ struct SettingsCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "reset", abstract: "Restore the values that the nodes were started with.")
 
-        @OptionGroup var cluster: ClusterOptions
         @OptionGroup var chosen: ChosenNodes
         @Argument(help: "Settings to reset. Default: all except hold-format.") var names: [String] = []
+        @OptionGroup var cluster: ClusterOptions
 
         func validate() throws { _ = try self.names.map(SettingsCommand.changeable) }
 

@@ -10,7 +10,6 @@ struct ExportCommand: AsyncParsableCommand {
         abstract: "Export keys to a Redis RDB file, or to a JSON Lines or CSV file."
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(
         help: """
             File to write: *.rdb, *.jsonl or *.csv. A file with an unknown extension is written in RDB format, unless \
@@ -21,6 +20,7 @@ struct ExportCommand: AsyncParsableCommand {
     @Flag(help: "Read and count the keys, without writing a file.") var dryRun = false
     @OptionGroup(title: "RDB files") var rdb: RDBExportOptions
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions
+    @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
         let name = ExportName(self.file)

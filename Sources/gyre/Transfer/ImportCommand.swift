@@ -18,7 +18,6 @@ struct ImportCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
     @Argument(
         help: "File to read, or the URL of a Redis server: redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE].",
         completion: .file(), transform: HomePath.expanded) var source: String
@@ -33,6 +32,7 @@ struct ImportCommand: AsyncParsableCommand {
             """
     )
     var keyColumn: String?
+    @OptionGroup var cluster: ClusterOptions
 
     var isServer: Bool { self.source.contains("://") }
     /// The file name without `.gz`, which determines the format. Compression is detected from the contents.
