@@ -95,6 +95,8 @@ struct BucketCommand: AsyncParsableCommand {
 
                 sloppy: whether fallback nodes may stand in for unreachable replicas (on or off).
 
+                strict: 'on' is short for conflicts=lww sloppy=off r=quorum w=quorum.
+
                 n: the number of replicas, which must equal the cluster's N. Change it with 'gyre replicas'.
 
                 home: the only region that may write to the bucket, or none. Moving the home waits until the writes \
@@ -111,11 +113,17 @@ struct BucketCommand: AsyncParsableCommand {
             false
         @OptionGroup var cluster: ClusterOptions
 
-        private var others: [String] { self.assignments.filter { !$0.hasPrefix("home=") } }
+        private static let strictAssignments = ["conflicts=lww", "sloppy=off", "r=quorum", "w=quorum"]
+
+        /// The assignments to properties other than `home`, with `strict=on` expanded.
+        private var others: [String] {
+            self.assignments.filter { !$0.hasPrefix("home=") }
+                .flatMap { $0 == "strict=on" ? Self.strictAssignments : [$0] }
+        }
 
         func validate() throws {
             for assignment in self.others { _ = try BucketProperty(assignment: assignment) }
-            guard self.others.isEmpty || self.others.count == self.assignments.count else {
+            guard self.others.isEmpty || !self.assignments.contains(where: { $0.hasPrefix("home=") }) else {
                 throw ValidationError("home cannot be combined with other properties; set it in a separate command")
             }
         }
@@ -210,10 +218,11 @@ extension BucketProperty {
             case "default": self = .sloppy(nil)
             default: throw refuse("on, off or default")
             }
+        case "strict": throw refuse("on; to end strict mode, set sloppy=on or conflicts=siblings")
         default:
             throw ValidationError(
                 "unknown bucket property '\(name)'; the properties are n, r, w, pr, pw, "
-                    + "conflicts, ttl, sloppy and home")
+                    + "conflicts, ttl, sloppy, strict and home")
         }
     }
 }

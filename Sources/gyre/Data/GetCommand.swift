@@ -27,7 +27,9 @@ struct GetCommand: AsyncParsableCommand {
     var r: ReplicaCountText?
     @Option(help: "How many of the R replicas must be owners rather than fallback nodes (PR).") var pr:
         ReplicaCountText?
-    @Flag(help: "Do not count fallback nodes toward R. This does not turn on strict mode.")
+    @Flag(
+        name: [.customLong("owners-only"), .long],
+        help: "Do not count fallback nodes toward R. This does not turn on strict mode.")
     var strict = false
     @Flag(help: "Print only the bytes of the value. Exits with code 3 if there are siblings.") var raw = false
     @Flag(help: "Print the value's metadata and causal context instead of the value.") var head = false
@@ -38,7 +40,7 @@ struct GetCommand: AsyncParsableCommand {
             throw ValidationError("--raw cannot be used with --head or --json")
         }
         guard !(self.strict && self.pr != nil) else {
-            throw ValidationError("--strict and --pr cannot be used together")
+            throw ValidationError("--owners-only (--strict) and --pr cannot be used together")
         }
     }
 

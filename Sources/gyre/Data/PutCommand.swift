@@ -30,7 +30,9 @@ struct PutCommand: AsyncParsableCommand {
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
-    @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
+    @Flag(
+        name: [.customLong("owners-only"), .long],
+        help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
     var strict = false
     // `.unconditional` takes the next word as the value even if it begins with a dash, as one context in 64 does.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
@@ -62,7 +64,7 @@ struct PutCommand: AsyncParsableCommand {
             throw ValidationError("--r has no effect with --blind or --context, because the key is not read first")
         }
         guard !(self.strict && self.pw != nil) else {
-            throw ValidationError("--strict and --pw cannot be used together")
+            throw ValidationError("--owners-only (--strict) and --pw cannot be used together")
         }
     }
 
@@ -115,7 +117,9 @@ struct DeleteCommand: AsyncParsableCommand {
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
-    @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
+    @Flag(
+        name: [.customLong("owners-only"), .long],
+        help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
     var strict = false
     // `.unconditional` takes the next word as the value even if it begins with a dash, as one context in 64 does.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
@@ -124,7 +128,7 @@ struct DeleteCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard !(self.strict && self.pw != nil) else {
-            throw ValidationError("--strict and --pw cannot be used together")
+            throw ValidationError("--owners-only (--strict) and --pw cannot be used together")
         }
         guard self.quorums.r == nil || self.context == nil else {
             throw ValidationError("--r has no effect with --context, because the key is not read first")
@@ -140,7 +144,7 @@ struct DeleteCommand: AsyncParsableCommand {
                     + "bucket clear \(self.bucket)")
         }
         guard self.context == nil, self.quorums.r == nil, self.quorums.w == nil, self.pw == nil, !self.strict else {
-            throw ValidationError("--prefix cannot be used with --context, --r, --w, --pw or --strict")
+            throw ValidationError("--prefix cannot be used with --context, --r, --w, --pw or --owners-only")
         }
     }
 

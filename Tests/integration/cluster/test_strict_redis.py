@@ -140,3 +140,12 @@ def test_small_quorums_are_a_problem_as_options_and_a_note_as_properties(cluster
 
     first.gyre("strict-redis", "off")
     nodes.wait_until_healthy()
+
+
+def test_a_bucket_is_made_strict_with_one_property(cluster):
+    (node,) = cluster(1, partitions=8)
+    node.gyre("bucket", "set", "carts", "strict=on", "ttl=1h")
+    until(lambda: "strict     in force" in node.gyre("bucket", "show", "carts").stdout, "the guarantee is in force")
+    assert "sloppy=on" in node.gyre("bucket", "set", "carts", "strict=off", code=64).stderr
+    node.gyre("put", "--bucket=carts", "cart", "apples", "--owners-only")
+    assert node.gyre("get", "--bucket=carts", "cart", "--strict").stdout == "apples\n"
