@@ -88,7 +88,7 @@ extension GyreError {
 
     private static let notMember = GyreError(
         .notMember, "the node is not a member of the cluster yet, or is leaving or stopping",
-        try: "send the request to another node, or check the state of this one with 'gyre status'")
+        try: "send the request to another node, or wait if this one is still starting")
 
     private static let diskFull = GyreError(
         .unavailable, "the disks of the nodes that store this key are full; nothing was changed",

@@ -43,7 +43,7 @@ struct StatusCommandTests {
             ).screen
             #expect(screen.split(separator: "\n").allSatisfy { $0.count <= columns }, "\(screen)")
             #expect(screen.contains("gyre-1") && screen.contains("gyre remove gyre-1") || columns == 40, "\(screen)")
-            if columns == 80 { for word in ["HINTS", "LAG", "KEYS"] { #expect(screen.contains(word), "\(screen)") } }
+            if columns == 80 { for word in ["HINTS", "FREE", "KEYS"] { #expect(screen.contains(word), "\(screen)") } }
         }
         // What is piped, and what has room, is whole.
         let wide = try await Command.onTerminal(["status", "--timeout", "5s"], columns: 200, environment: environment)

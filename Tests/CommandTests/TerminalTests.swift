@@ -47,7 +47,7 @@ struct TerminalTests {
             "plan": [[], ["leave", evil], ["remove", "n\(evil)"]],
             "explain": [here + [evil], here + [evil, "--json"]],
             "repair": [["--wait"], ["--wait", "--json"], ["--node-name", evil], ["--watch", evil]],
-            "backup": [["/none/\(evil)"], ["/none/\(evil)", "--list"]],
+            "backup": [["/dev/null/\(evil)"], ["/none/\(evil)", "--list"]],
             "import": [["/none/\(evil)"]], "export": [["/none/\(evil)"]],
             "restore": [["/none/\(evil)"], ["/none", "--bucket", evil]],
             "replace": [["a\(evil)", "--with", evil]],

@@ -18,7 +18,7 @@ struct FormatServerTests {
         let directory = TestServer.makeDirectory()
         try await TestServer.start(directory: directory).stop(keepingData: true)
         let json = try self.identity(in: directory).replacing(
-            "\"format_version\":\(FormatVersion.regionReplay),", with: "\"format_version\":900,")
+            "\"format_version\":\(FormatVersion.ringCancellation),", with: "\"format_version\":900,")
         try json.write(toFile: directory + "/identity.json", atomically: true, encoding: .utf8)
         return directory
     }

@@ -85,7 +85,7 @@ def test_plan_lets_a_small_cluster_grow_by_one_node(cluster):
     nodes.add(wait=False, hold=True)
     until(lambda: nodes[0].json("join")["joining"] == ["n2"], "n2 waits")
     plan = nodes[0].json("plan", "join", "n2")
-    assert plan["nodes"] == [{"name": "n1", "share": 1, "share_after": 0.5}, {"name": "n2", "share": 0, "share_after": 0.5}]
+    assert [(node["name"], node["share"], node["share_after"]) for node in plan["nodes"]] == [("n1", 1, 0.5), ("n2", 0, 0.5)]
     assert (plan["below_n_during"], plan["below_n_after"]) == (64, 64)
     assert "only 0 nodes would remain" in nodes[0].gyre("plan", "leave", "n1", code=64).stderr
 

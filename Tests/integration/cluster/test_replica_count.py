@@ -97,7 +97,7 @@ def expect_copies(nodes, replicas):
 
     until(lambda: copies() == keys * replicas, f"{keys} keys have {replicas} copies each")
     identities = [json.loads((node.data / "identity.json").read_text()) for node in nodes]
-    assert [(identity["format_version"], identity["replicas"]) for identity in identities] == [(23, replicas)] * len(nodes)
+    assert [(identity["format_version"], identity["replicas"]) for identity in identities] == [(28, replicas)] * len(nodes)
 
 
 def fill(node):

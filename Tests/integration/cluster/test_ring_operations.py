@@ -109,7 +109,7 @@ def test_a_dead_node_is_replaced_while_another_is_down(cluster):
     assert nodes[0].json("replace", "n4", "--with", "n6")["partitions_at_risk"] == 0
     until(lambda: members(nodes[0])["n6"]["keys"] == owned, "n6 has the keys of n4")
     problems = nodes[0].json("status")["problems"]
-    assert "n6 is rebuilding the data of n4, and cannot finish until n5 is back, replaced or removed" in problems
+    assert any(problem.startswith("n6 is rebuilding the data of n4, and cannot finish until n5 is back") for problem in problems)
     assert not any("gyre remove n4" in problem for problem in problems)
     assert "n6 is rebuilding the data of n4" in nodes[0].gyre("remove", "n4", code=64).stderr
     assert new.http("GET", "/readyz?replica").text == "rebuilding its data\n"

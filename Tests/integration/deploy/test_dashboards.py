@@ -51,7 +51,8 @@ def questions(dashboard, rules):
     for panel in dashboard["panels"]:
         for target in panel.get("targets", []):
             expression = re.sub(r"\$(job|instance)\b", ".+", target["expr"]).replace("$__rate_interval", "1m")
-            yield expression, re.findall(r"{{(\w+)}}", target["legendFormat"])
+            # Only backups to S3 have an endpoint.
+            yield expression, set(re.findall(r"{{(\w+)}}", target["legendFormat"])) - {"endpoint"}
     for variable in dashboard["templating"]["list"]:
         if found := re.fullmatch(r"label_values\((.+), (\w+)\)", variable["query"]):
             yield found[1].replace("$job", ".+"), [found[2]]
