@@ -15,7 +15,7 @@ struct ObjectLocks {
     let store: any BackupStore
     let meter: any BackupMeter
 
-    /// Examines `file`, which has just been written. Warns if a permission is missing.
+    /// Examines `file`, which is empty and has just been written. Warns if a permission is missing.
     func support(probing file: String) throws(BackupError) -> Support {
         let lock: S3Retention?
         do { lock = try self.store.objectLock(of: file) } catch {
@@ -31,6 +31,11 @@ struct ObjectLocks {
             self.meter.warn(
                 "copying all keys, because the object locks of earlier files cannot be extended; allow "
                     + "s3:PutObjectRetention for incremental backups")
+            return .fixed
+        }
+        // A store that ignores the request's query replaces the file, and would do the same to data files.
+        guard try self.store.read(file, range: nil).readableBytes == 0 else {
+            self.meter.warn("copying all keys, because this store cannot extend object locks")
             return .fixed
         }
         return .extendable
