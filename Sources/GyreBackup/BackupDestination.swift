@@ -45,10 +45,11 @@ package struct BackupDestination: Sendable {
         return receipt
     }
 
-    /// The newest backup whose receipt can be read and satisfies `isWanted`.
+    /// The newest backup whose receipt can be read and satisfies `isWanted`. Renamed backups are considered last.
     func newest(where isWanted: (BackupReceipt) -> Bool) throws(BackupError) -> (name: String, receipt: BackupReceipt)?
     {
-        for name in try self.backups().reversed() {
+        let all = try self.backups().reversed()
+        for name in all.filter({ BackupNames.isBackup($0) }) + all.filter({ !BackupNames.isBackup($0) }) {
             do throws(BackupError) {
                 let receipt = try self.receipt(of: name)
                 if isWanted(receipt) { return (name, receipt) }

@@ -66,9 +66,9 @@ package struct StoredBackup: Sendable {
         let found = try self.destination.newest {
             $0.backup < self.receipt.backup && $0.hasLostMost(by: self.receipt.keys)
         }
-        guard let fuller = found?.receipt else { return nil }
+        guard let fuller = found else { return nil }
         return "the newest backup has only \(countText(self.receipt.keys, "key")), but an earlier backup has "
-            + "\(fuller.keys). To use the earlier backup, add --backup \(fuller.backup)"
+            + "\(fuller.receipt.keys). To use the earlier backup, add --backup \(fuller.name)"
     }
 
     /// The backup's users, including removed ones, or nil if it does not include users.
