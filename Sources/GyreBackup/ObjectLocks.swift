@@ -1,5 +1,6 @@
 import GyreBase
 import GyreS3
+import NIOCore
 
 /// Keeps all files of a backup locked for as long as its receipt, in a bucket that locks each new object for a fixed
 /// time. A reused file would otherwise keep the date of the backup that uploaded it.
