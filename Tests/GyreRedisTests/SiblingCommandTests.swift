@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreSimulator
 import NIOCore
@@ -38,6 +39,12 @@ struct SiblingCommandTests {
         #expect(!left.contains("seen"))
         _ = try self.ask("GYRE.DEL b k \(left[0])")
         #expect(try self.ask("GYRE.GET b k").hasSuffix(" *0"))
+    }
+
+    @Test func aPutWithoutAContextOverwritesUnderLastWriteWins() throws {
+        for value in ["first", "second"] { _ = try self.ask("GYRE.PUT redis k \(value) W all") }
+        #expect(try self.cluster.records(of: name("k")).map(\.versions.count) == [1, 1, 1])
+        #expect(try self.ask("GET k") == "$6 second")
     }
 
     @Test func optionsFollowTheContext() throws {
