@@ -22,6 +22,20 @@ struct KeyUse: Sendable {
     }
 }
 
+/// The value and expiry of a short string, or the absence of a key.
+struct KeyContent: Equatable {
+    private static let bytesMax = 4 << 10
+
+    private let value: ByteBuffer?
+    private let expiry: UInt64?
+
+    init?(_ key: KeyState) {
+        guard key.kind == nil, key.bytes <= Self.bytesMax else { return nil }
+        self.value = key.exists ? try? key.string() : nil
+        self.expiry = key.exists ? key.expiry : nil
+    }
+}
+
 /// One command of a tracking client. It collects the keys that the command uses, and registers them if it succeeds.
 final class TrackedCall {
     /// A key that the command has read, with its version and expiry.
@@ -30,6 +44,8 @@ final class TrackedCall {
         /// Nil if the command's own transaction has changed the key, so that the version is not known.
         let version: KeyVersion?
         let expiry: UInt64?
+        /// With `NOLOOP`, what the client has read from a changed key. Nil if that is too large to keep.
+        var content: KeyContent?
     }
 
     let tracker: Tracker
@@ -64,7 +80,9 @@ final class TrackedCall {
         for name in use.read {
             let key = transaction.key(named: name)
             let version = key?.isModified == false ? key?.version : nil
-            self.reads[name] = Read(name: name, version: version, expiry: key?.expiry)
+            var read = Read(name: name, version: version, expiry: key?.expiry)
+            if version == nil, self.tracker.options.skipsOwnWrites { read.content = key.flatMap(KeyContent.init) }
+            self.reads[name] = read
         }
     }
 

@@ -43,6 +43,8 @@ final class Tracking {
     private var recent = RecentChanges()
     /// The keys that `verify` is reading. The value is true if the key must be read again afterwards.
     private var verifications: [ObjectName: Bool] = [:]
+    /// The number of keys that are being read to learn the version of a client's own write.
+    private var ownReadCount = 0
     private var lastWritten: Set<ObjectName> = []
     private var routingStamp: UInt64 = 0
     private var lastClusterTime: UInt64 = 0
@@ -112,6 +114,7 @@ final class Tracking {
 
     /// Registers a read that began at `position`, just before the client receives its result.
     func register(_ read: TrackedCall.Read, for tracker: Tracker, since position: Position) {
+        if let content = read.content { return self.register(read.name, ifItHas: content, for: tracker) }
         guard let version = read.version, position.resets == self.resets, self.hasReportingMajority(read.name) else {
             return tracker.invalidate(read.name)
         }
@@ -119,6 +122,23 @@ final class Tracking {
         self.table.add(tracker, to: read.name, version: version, expiry: read.expiry)
         if self.recent.mayHaveChanged(read.name, since: position.serial) { self.verify(read.name) }
         self.enforceLimits()
+    }
+
+    /// Registers a key that a client has read after its own write. The commit does not return the new version, so the
+    /// key is read again. Any version with the same content is valid for the client's cache.
+    private func register(_ name: ObjectName, ifItHas content: KeyContent, for tracker: Tracker) {
+        guard self.ownReadCount < Self.verificationsMax else { return tracker.invalidate(name) }
+        self.ownReadCount += 1
+        let position = self.position
+        self.service.executor.read(name, headOnly: false) { result in
+            self.ownReadCount -= 1
+            guard tracker.isActive else { return }
+            guard case .success(let key) = result, KeyContent(key) == content else {
+                return tracker.invalidate(name, isWrite: true)
+            }
+            let read = TrackedCall.Read(name: name, version: key.version, expiry: key.expiry)
+            self.register(read, for: tracker, since: position)
+        }
     }
 
     /// Whether a majority of the key's owners send reports. Otherwise a read may see only hints, whose changes are not

@@ -163,6 +163,16 @@ struct TrackingCommandTests {
         }
     }
 
+    @Test(arguments: ["SET k 2", "PEXPIRE k 90000", "DEL k"])
+    func noLoopTracksAKeyThatIsReadAfterTheOwnWrite(write: String) throws {
+        let client = try self.cluster.track("NOLOOP")
+        try self.converse("SET k 1 | GET k", on: client)
+        #expect(try !self.cluster.ask(client, ["MULTI", write, "GET k", "EXEC"]).contains(">"))
+        #expect(try self.cluster.messages(on: client, after: 200) == "")
+        try self.cluster.write("SET k other")
+        #expect(client.take() == invalidation("k"))
+    }
+
     @Test func broadcastsAreGroupedByPrefixAndFilteredByRights() throws {
         var rights = UserRights(isEnabled: true)
         let words = ["~a*", "~b*", "+@all"].map { ByteBuffer(string: $0) }

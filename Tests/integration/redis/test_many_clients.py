@@ -55,6 +55,18 @@ def test_blocked_clients_are_served_at_a_constant_cost(node):
     assert cost(3000) < 3 * cost(100) + 0.2
 
 
+def test_noloop_script_that_renews_and_reads_a_lock_is_told_only_of_other_writes(node):
+    renew = "redis.call('GET', KEYS[1]); redis.call('PEXPIRE', KEYS[1], 60000); return redis.call('GET', KEYS[1])"
+    holder = node.client()
+    holder.raw("HELLO", 3)
+    assert holder("CLIENT", "TRACKING", "ON", "OPTOUT", "NOLOOP") == "OK"
+    assert holder("SET", "lock", "mine") == "OK"
+    for _ in range(20):
+        assert holder("EVAL", renew, 1, "lock") == "mine"
+    assert node.client()("DEL", "lock") == 1
+    assert holder.reply() == ["invalidate", ["lock"]]
+
+
 def test_noloop_does_not_search_all_invalidations_for_each_key(node):
     # Every read evicts the previous key, whose invalidation waits for the reply to EXEC.
     assert node.client()("CONFIG", "SET", "tracking-table-max-keys", 1) == "OK"
