@@ -84,6 +84,9 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     private let ask: FeedAsk
     private let read: Read
     private var openPage: OpenPage?
+    private var horizon = FeedHorizon()
+    /// Whether the reader may have listed the keys since `horizon` was last extended.
+    private var mayHaveListed = true
     /// The pending events in reverse order, so that the memory of an event is released when it is delivered.
     private var events: [Event] = []
     /// The number of keys in the next batch. It is small while values are large.
@@ -106,6 +109,7 @@ package struct FeedFollower<Change: Sendable>: Sendable {
         self.request = FeedRequest(bucket: bucket, prefix: prefix, cursor: cursor)
         self.ask = ask
         self.read = read
+        if let cursor { self.horizon.extend(to: cursor) }
     }
 
     /// See `ChangeFeed.Iterator.next`.
@@ -129,7 +133,20 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     }
 
     private func page() async throws(GyreError) -> FeedPage {
-        guard case .inquired(let body) = try await self.ask(self.request.request),
+        try await self.page(at: self.request.cursor.map(self.horizon.added(to:)))
+    }
+
+    private mutating func extendHorizon() async throws(GyreError) {
+        self.horizon.extend(to: try await self.page(at: nil).cursor)
+    }
+
+    private func token(at cursor: FeedCursor) -> String { self.horizon.added(to: cursor).token }
+
+    /// Without a cursor, the page is empty and ends where the logs end.
+    private func page(at cursor: FeedCursor?) async throws(GyreError) -> FeedPage {
+        var request = self.request
+        request.cursor = cursor
+        guard case .inquired(let body) = try await self.ask(request.request),
             let page = try? FeedPage(fieldBytes: body)
         else {
             throw GyreClient.unexpectedResponse
@@ -151,7 +168,16 @@ package struct FeedFollower<Change: Sendable>: Sendable {
 
     private mutating func readPage() async throws(GyreError) {
         let before = self.request.cursor
+        if let before {
+            if self.mayHaveListed { try await self.extendHorizon() }
+            self.mayHaveListed = false
+            self.horizon.advance(to: before)
+        }
         let page = try await self.page()
+        if page.hasGap {
+            self.horizon = FeedHorizon()
+            self.mayHaveListed = true
+        }
         if page.hasGap || page.names.isEmpty {
             self.request.cursor = page.cursor
         } else {
@@ -159,7 +185,7 @@ package struct FeedFollower<Change: Sendable>: Sendable {
         }
         if page.hasGap || self.toldAt.map({ .now - $0 >= .seconds(5) }) ?? true {
             let kind: Kind = page.hasGap ? .listAnew : .position(waitsFor: page.silent)
-            self.events = [Event(kind: kind, token: (self.request.cursor ?? page.cursor).token)]
+            self.events = [Event(kind: kind, token: self.token(at: self.request.cursor ?? page.cursor))]
             self.toldAt = .now
         } else if page.names.isEmpty, page.cursor.distance(from: before) < 8 << 10 {
             try? await Task.sleep(for: .milliseconds(50))
@@ -171,13 +197,14 @@ package struct FeedFollower<Change: Sendable>: Sendable {
         let names = Array(page.names.prefix(self.batchKeys))
         let batch = await Self.readBatch(names, with: self.read)
         if let error = batch.error { throw error }
+        try await self.extendHorizon()
         let unread = names.indices.filter { batch.changes[$0] == nil }.map { names[$0] }
         page.names = page.names.dropFirst(names.count)
         if !unread.isEmpty { page.names.insert(contentsOf: unread, at: page.names.startIndex) }
-        let token = (self.request.cursor ?? page.end).withinPage(endingAt: page.end).token
+        let token = self.token(at: (self.request.cursor ?? page.end).withinPage(endingAt: page.end))
         for case let change? in batch.changes.reversed() {
             let endsPage = page.names.isEmpty && self.events.isEmpty
-            self.events.append(Event(kind: .changed(change), token: endsPage ? page.end.token : token))
+            self.events.append(Event(kind: .changed(change), token: endsPage ? self.token(at: page.end) : token))
         }
         self.openPage = page.names.isEmpty ? nil : page
         if page.names.isEmpty { self.request.cursor = page.end }

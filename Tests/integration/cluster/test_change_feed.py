@@ -110,6 +110,32 @@ def test_token_of_an_abandoned_history_lists_anew(cluster, copied):
             assert sorted(event["key"] for event in changes(events, 90)) == before + after
 
 
+def test_value_that_is_newer_than_its_token_and_then_undone_lists_anew(cluster):
+    (node,) = cluster(1)
+    start = first_event(node)["token"]
+    # The log must be longer than a page, so that the first page ends within the copy.
+    keys = write(node, "a" * 200, 200, "old")
+    copy = cluster.directory / "copy"
+    with node.paused():
+        shutil.copytree(node.data, copy, ignore=shutil.ignore_patterns("*.sock"))
+    assert node.client()("SET", keys[0], "new") == "OK"
+    with over_http(node, start) as events:
+        event = next(changes(events, 1))
+    assert (event["key"], event["siblings"][0]["value"]) == (keys[0], "new")
+
+    node.restart(signal.SIGKILL)
+    until(lambda: node.is_healthy(1), "the node serves")
+    assert first_event(node, event["token"])["event"] == "position"
+
+    node.stop()
+    shutil.rmtree(node.data)
+    shutil.move(copy, node.data)
+    node.start()
+    until(lambda: node.is_healthy(1), "the node serves")
+    assert node.client()("GET", keys[0]) == "old"
+    assert first_event(node, event["token"])["event"] == "list_anew"
+
+
 def stalled_reader(node, token):
     """Requests the feed and never reads it."""
     connection = socket.socket()
