@@ -36,7 +36,10 @@ extension Node {
 
     /// Whether R and W are both majorities in a bucket with these properties.
     mutating func hasMajorityQuorums(with properties: BucketProperties?) -> Bool {
-        let quorum = self.quorum
+        Self.hasMajorityQuorums(with: properties, under: self.quorum)
+    }
+
+    static func hasMajorityQuorums(with properties: BucketProperties?, under quorum: Quorum) -> Bool {
         let reads = quorum.sizes(
             properties?.reads ?? .standard, properties?.primaryReads ?? .standard, standard: quorum.reads)
         let writes = quorum.sizes(

@@ -51,11 +51,14 @@ package struct Quorum: Hashable, Sendable {
     }
 
     /// Adapts `settings` to a ring that specifies its own N.
-    init(_ settings: Quorum, in ring: RingOptions) {
+    init(_ settings: Quorum, in ring: RingOptions) { self.init(settings, replicas: ring.replicas) }
+
+    /// Adapts `settings` to another N.
+    init(_ settings: Quorum, replicas: Int) {
         func size(_ setting: Int, _ which: Given) -> Int {
-            RingOptions.quorumSize(setting: settings.given.contains(which) ? setting : nil, replicas: ring.replicas)
+            RingOptions.quorumSize(setting: settings.given.contains(which) ? setting : nil, replicas: replicas)
         }
-        self.replicas = ring.replicas
+        self.replicas = replicas
         self.reads = size(settings.reads, .reads)
         self.writes = size(settings.writes, .writes)
         self.given = settings.given

@@ -25,13 +25,28 @@ extension Node {
             return use < self.ballotUse(in: name.bytes) ? [name.bytes] : []
         case .inquire(let inquiry) where inquiry.topic == .strictRedisOff && self.isRedisStrict:
             return BucketName.redisDatabases.map(\.bytes).filter { self.dependsOnStrictRedis($0) }
+        case .ring(.replicas(let count)): return self.bucketsLosingMajority(withReplicas: count)
         default: return []
         }
     }
 
+    /// The strict buckets with a fixed R or W that would not be a majority of `count` replicas.
+    private mutating func bucketsLosingMajority(withReplicas count: Int) -> [ByteBuffer] {
+        let quorum = Quorum(self.options.quorum, replicas: count)
+        let names = BucketName.redisDatabases + self.buckets.table.records.map(\.name)
+        return names.map(\.bytes).filter { bucket in
+            let properties = self.buckets.table.properties(of: bucket)
+            return self.usesBallots(in: bucket) && !Self.hasMajorityQuorums(with: properties, under: quorum)
+        }
+    }
+
     /// The error for a request that would weaken the bucket of the large collection `name`.
-    package static func refusal(toWeakenBucketOf name: ObjectName) -> Failure {
-        .badRequest("bucket \(name.bucket.excerpt) must remain strict, because \(Self.explanation(ofLarge: name))")
+    package static func refusal(of request: AdminRequest, toWeakenBucketOf name: ObjectName) -> Failure {
+        let reason = "bucket \(name.bucket.excerpt) must remain strict, because \(Self.explanation(ofLarge: name))"
+        guard case .ring(.replicas(let count)) = request else { return .badRequest(reason) }
+        return .badRequest(
+            "R or W would not be a majority of \(count) replicas, so run "
+                + "'gyre bucket set BUCKET r=quorum w=quorum' first: \(reason)")
     }
 
     /// Names a large collection that prevents a change, and says what to do next.

@@ -38,7 +38,7 @@ extension NodeShell {
         switch request {
         case .relay(self.identity.node, let request): self.ask(request, timeout: timeout, then: then)
         case .inquire(let inquiry): self.answer(inquiry, timeout: timeout, then: then)
-        case .bucketSet: self.changeStrictness(request, timeout: timeout, then: then)
+        case .bucketSet, .ring(.replicas): self.changeStrictness(request, timeout: timeout, then: then)
         case .status:
             self.calls.ask(.admin(request), timeout: timeout) { response in
                 if case .status(let report) = response { then(.status(self.completed(report))) } else { then(response) }

@@ -23,7 +23,7 @@ extension NodeShell {
             guard let name = names.first(where: { buckets.contains($0.bucket) }) else {
                 return self.calls.ask(.admin(request), timeout: timeout, then: then)
             }
-            then(.failed(Node.refusal(toWeakenBucketOf: name)))
+            then(.failed(Node.refusal(of: request, toWeakenBucketOf: name)))
         }
     }
 
