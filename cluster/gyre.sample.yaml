@@ -44,8 +44,7 @@ listen: 127.0.0.1:7400
 # name from the certificate.
 # resp-advertise:
 
-# Whether to accept Redis Cluster clients. With "on", only one node reports keys in SCAN, KEYS and DBSIZE, because these
-# clients combine the replies of all nodes.
+# Set this to "redirect" to accept Redis Cluster clients. Other Redis clients then cannot use the node.
 # resp-cluster: off
 
 # Address for the HTTP API, metrics and status page, such as 10.0.0.1:7401.

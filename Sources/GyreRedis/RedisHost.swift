@@ -25,6 +25,8 @@ package protocol RedisHost: Store {
     func hasLink(to node: NodeID, format: FormatVersion) -> Bool
     /// Whether `node` is a member of the cluster. False for a node that was removed.
     func isMember(_ node: NodeID) -> Bool
+    /// The members of the ring.
+    var ringMembers: [NodeID] { get }
     /// How many members the ring has.
     var memberCount: Int { get }
     /// Whether a peer is connected and alive, and its disk has not stalled.
@@ -37,6 +39,8 @@ package protocol RedisHost: Store {
     var routingStamp: UInt64 { get }
     /// Returns the failure for writes to a bucket whose home is another region, and otherwise nil.
     func refusal(ofWritesTo bucket: ByteBuffer) -> Failure?
+    /// Returns a failure if some partition has too few reachable owners to list `bucket`, and otherwise nil.
+    func failure(toList bucket: ByteBuffer) -> Failure?
 
     /// Calls `body` after `span`. The returned closure cancels the call.
     @discardableResult

@@ -112,7 +112,11 @@ package final class RedisService {
     package func subscribers(of channel: ByteBuffer) -> Int { self.subscriptions.receivers(of: channel) }
 
     /// Whether the node answers Redis Cluster clients.
-    package var isClusterNode: Bool { self.sentinel.settings?.isClusterNode ?? false }
+    package var isClusterNode: Bool { self.clusterSupport != .off }
+    package var clusterSupport: ClusterSupport { self.sentinel.settings?.clusterSupport ?? .off }
+
+    /// Whether the node has just given up its slots, and must stay reachable to redirect Redis Cluster clients.
+    package var isHandingOverSlots: Bool { self.clusterMode.redirection?.isHandingOver ?? false }
 
     /// Whether this node and all its peers are known to sync each write before they acknowledge it.
     package var allNodesSync: Bool { self.sentinel.unsyncedCount == 0 }
@@ -122,12 +126,24 @@ package final class RedisService {
 
     // MARK: - Inputs
 
+    /// Adopts the value of `notify-keyspace-events` that an earlier process has saved. Returns false if it is malformed.
+    package func restoreNotificationSetting(_ saved: String) -> Bool { self.notifications.restore(saved) }
+
+    /// Calls `save` with a line of text whenever `notify-keyspace-events` changes.
+    package func saveNotificationSetting(with save: @escaping (String) -> Void) { self.notifications.save = save }
+
     /// Starts answering as a Sentinel, and telling other nodes where this node accepts clients.
     package func beginSentinel(_ settings: SentinelSettings) { self.sentinel.settings = settings }
 
     /// Call this when the node stops or leaves, before client connections are closed, so that clients learn which node
     /// to use.
     package func onStopping() { self.sentinel.review() }
+
+    /// Gives up the node's slots before a planned stop. The stop should wait while `isHandingOverSlots` is true.
+    package func handOverSlots() {
+        self.sentinel.isAboutToStop = true
+        self.sentinel.review()
+    }
 
     /// Withdraws or renews the node's Sentinel offer at once.
     package func onHealthChange() { self.sentinel.review() }

@@ -202,6 +202,7 @@ extension GyreServer {
             directory: directory.path, obstacle: Self.obstacleToRepair(options, directory),
             hasDamagedTables: { engine.hasDamagedTables })
         shell.backupNote = BackupNote(in: directory, log)
+        NotificationsNote.attach(to: shell.redis, in: directory, log)
         shell.notes = DirectoryNotes(
             storeIsBehind: { try directory.noteStoreIsBehind() },
             gapsClosed: { try directory.note { $0.hasGaps = false } },

@@ -4,6 +4,7 @@ import GyreLevelDB
 package import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreRing
 import GyreSecurity
 import GyreStorage
@@ -197,7 +198,7 @@ package final class GyreServer: Sendable {
         if let engine { await self.levels.refresh(from: engine) }
     }
 
-    /// Whether a stop was requested. New requests are refused from then on.
+    /// Whether a stop was requested. The node must get no new clients from then on.
     package var isStopping: Bool { self.stopping.load(ordering: .relaxed) }
 
     /// Whether the node accepts client reads and writes. It does if it belongs to a formed cluster and is not stopping.
@@ -249,6 +250,24 @@ package final class GyreServer: Sendable {
     /// Whether the node has stopped in order to repair its store, which requires a new process. Valid after `close`.
     package var wantsRestart: Bool { self.restarts.load(ordering: .relaxed) }
 
+    /// With `--resp-cluster redirect`, redirects Redis Cluster clients to the other nodes for a few seconds. Call it
+    /// before `beginStop`, while the listeners are still open.
+    func handOverSlots() async {
+        let shell = self.shell
+        let handover = self.loop.flatSubmit {
+            let done = self.loop.makePromise(of: Void.self)
+            guard let shell = shell.value, shell.redis.clusterSupport == .redirect else {
+                done.succeed()
+                return done.futureResult
+            }
+            self.stopping.store(true, ordering: .relaxed)
+            shell.handOverSlots(done)
+            return done.futureResult
+        }
+        // The call fails only after the loop has ended, and there is nothing to hand over then.
+        try? await handover.get()
+    }
+
     /// Begins a graceful stop and returns at once. The node refuses new connections and requests, and finishes the
     /// requests in flight within `ShellLimits.drainTimeout`.
     package func beginStop() {
@@ -268,6 +287,7 @@ package final class GyreServer: Sendable {
         let restarts = try? await self.loop.submit { shell.value?.repair.isRestarting ?? false }.get()
         self.restarts.store(restarts ?? false, ordering: .relaxed)
         await MembersNote.finishWriting()
+        await NotificationsNote.finishWriting()
         let disk = self.disk.withLock { disk in
             defer { disk = nil }
             return disk

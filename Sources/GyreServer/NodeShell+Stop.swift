@@ -16,6 +16,18 @@ extension NodeShell {
         var isComplete = false
     }
 
+    /// Gives up the node's slots before a graceful stop. `done` succeeds once Redis Cluster clients have had time to
+    /// follow its redirections.
+    func handOverSlots(_ done: EventLoopPromise<Void>) {
+        _ = self.noteStopping()
+        self.redis.handOverSlots()
+        func check() {
+            guard !self.isOver, self.redis.isHandingOverSlots else { return done.succeed() }
+            _ = self.schedule(after: .milliseconds(50), check)
+        }
+        check()
+    }
+
     /// Begins a graceful stop. The node first answers the pending commands of Redis clients and closes their
     /// connections. It then refuses new requests, finishes those in flight, and stops. Further calls have no effect.
     ///
@@ -41,7 +53,7 @@ extension NodeShell {
     /// is closed without a reply.
     func dismissRedisClients() -> Bool {
         guard let since = self.departingSince else {
-            if self.isLeavingUnnoticed { return false }
+            if self.isLeavingUnnoticed || self.redis.isHandingOverSlots { return false }
             self.departingSince = self.now.instant
             self.finishRedisClients()
             return false

@@ -3,6 +3,7 @@ package import GyreInquiries
 package import GyreMembership
 package import GyreMessages
 package import GyreNode
+package import GyreRedis
 import GyreRing
 import GyreTLS
 import NIOCore
@@ -34,8 +35,8 @@ package struct ServerOptions: Sendable {
     package var resp: PeerAddress?
     /// The Redis address that Sentinel clients are given, if it differs from `resp`. Port 0 means the port of `resp`.
     package var respAdvertise: PeerAddress?
-    /// Whether the node answers Redis Cluster clients.
-    package var isRespCluster = false
+    /// How the node answers Redis Cluster clients.
+    package var respCluster = ClusterSupport.off
     /// The TLS configuration, or nil for no encryption.
     package var tls: TLSSettings?
     /// The minimum authentication mode of this node, regardless of the cluster's mode.
@@ -195,8 +196,9 @@ package struct ServerOptions: Sendable {
             )
         }
         if let port = self.advertise?.port, port == 0 { throw .invalidOption("--advertise needs a port other than 0") }
-        if self.isRespCluster, self.resp == nil {
-            throw .invalidOption("--resp-cluster on requires a Redis listener; add --resp HOST:PORT")
+        if self.respCluster != .off, self.resp == nil {
+            throw .invalidOption(
+                "--resp-cluster \(self.respCluster.rawValue) requires a Redis listener; add --resp HOST:PORT")
         }
         if let given = self.respAdvertise {
             guard self.resp != nil else {

@@ -28,11 +28,21 @@ struct NodeService: Service {
     }
 }
 
+/// Delays a graceful shutdown until Redis Cluster clients have been redirected. It stops first.
+struct SlotHandoverService: Service {
+    let server: GyreServer
+
+    func run() async throws {
+        try await gracefulShutdown()
+        await self.server.handOverSlots()
+    }
+}
+
 extension GyreServer {
     /// The services of a running server, in start order. They stop in reverse order.
     ///
     /// `listeners` stop before the node, so that it can still answer their pending requests.
     package func services(listeners: [any Service]) -> [any Service] {
-        [StorageService(server: self), NodeService(server: self)] + listeners
+        [StorageService(server: self), NodeService(server: self)] + listeners + [SlotHandoverService(server: self)]
     }
 }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreRedis
 import GyreSimulator
 import NIOCore
 import Testing
@@ -13,9 +14,9 @@ struct ClusterModeTests {
 
     private init(format: FormatVersion) throws {
         self.cluster = try RedisCluster(nodes: 4, format: format)
-        for node in 0..<4 { self.cluster.beginSentinel(node, isClusterNode: node == 0) }
+        for node in 0..<4 { self.cluster.beginSentinel(node, clusterSupport: node == 0 ? .on : .off) }
         try self.cluster.wait(.seconds(1))
-        for node in 1..<4 { self.cluster.beginSentinel(node, isClusterNode: true) }
+        for node in 1..<4 { self.cluster.beginSentinel(node, clusterSupport: .on) }
         try self.cluster.wait(.seconds(4))
         try self.cluster.ask(self.cluster.connect(1), (0..<Self.keyCount).map { "SET k\($0) v" })
     }
@@ -54,7 +55,7 @@ struct ClusterModeTests {
 
     private func restart(_ node: Int) throws {
         try self.cluster.start(node)
-        self.cluster.beginSentinel(node, isClusterNode: true)
+        self.cluster.beginSentinel(node, clusterSupport: .on)
     }
 
     @Test func allNodesGiveTheSameMapAndEachKeyIsListedOnce() throws {
@@ -286,7 +287,7 @@ struct ClusterModeTests {
     func offersKeepTheirBytes(format: FormatVersion) throws {
         let cluster = try RedisCluster(nodes: 2, format: format)
         let channel = ByteBuffer(string: "\0offers")
-        cluster.beginSentinel(0, isClusterNode: true)
+        cluster.beginSentinel(0, clusterSupport: .on)
         try cluster.wait(.seconds(4))
         let sent = try #require(cluster.takePublished().last { $0.channel == channel }?.message)
         guard format == .tracking else {
@@ -301,6 +302,17 @@ struct ClusterModeTests {
             let nodes = try cluster.ask(cluster.connect(), ["CLUSTER NODES"])
             #expect(nodes.contains("h:7001@0 master - 0 0 258 connected 0-") == (count == bytes.count))
         }
+    }
+
+    @Test func theOfferOfARedirectingNodeEndsWithItsDigest() throws {
+        let cluster = try RedisCluster(nodes: 2)
+        let channel = ByteBuffer(string: "\0offers")
+        cluster.beginSentinel(0, clusterSupport: .redirect)
+        try cluster.wait(.seconds(4))
+        let sent = try #require(cluster.takePublished().last { $0.channel == channel }?.message)
+        #expect(sent.readableBytes == 30 && sent.readableBytesView.starts(with: [2, 81, 1, 0x68, 0x1B, 0x58]))
+        let digest = (0..<512).reduce(0) { digest, _ in StableHash.xxh3(cluster.id(of: 0).rawValue, seed: digest) }
+        #expect(sent.getInteger(at: sent.readerIndex + 22, as: UInt64.self) == digest)
     }
 
     @Test func olderSentinelsAreOfferedOnlyTheListingNode() throws {

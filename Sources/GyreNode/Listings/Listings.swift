@@ -1,8 +1,8 @@
 import GyreBase
 import GyreCausality
-import GyreMessages
+package import GyreMessages
 import GyreRing
-import NIOCore
+package import NIOCore
 
 /// Lists keys across the cluster. The coordinator walks the ring in token order, asks R owners for each range, and
 /// merges their answers. A key is therefore listed if a read with that R would find it.
@@ -108,6 +108,16 @@ extension Node {
         let end = UInt64(partition + 1)
         let last = end == UInt64(self.options.partitionCount) ? UInt64.max : (end << shift) - 1
         return (Array(nodes.prefix(needed)), Token(rawValue: last))
+    }
+
+    /// Returns a failure if some partition has too few reachable owners to list `bucket`, and otherwise nil.
+    package mutating func failure(toList bucket: ByteBuffer) -> Failure? {
+        let needed = self.neededToList(bucket)
+        for partition in 0..<self.options.partitionCount {
+            let count = self.ownersToList(partition, needed: needed, leftOut: []).count
+            if count < needed { return .unavailable(needed: UInt8(needed), got: UInt8(count)) }
+        }
+        return nil
     }
 
     /// The owners that may be asked to list a partition. Slow owners are included only if the others are too few.

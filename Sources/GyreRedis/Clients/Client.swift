@@ -93,6 +93,7 @@ package final class Client {
         self.pipeline.isEmpty && self.state.queue == nil && self.state.watch == nil && !self.state.isSilent
             && !self.isSubscribed && self.service.monitors.isEmpty && self.tracker == nil
             && self.service.slowLog.thresholdMicroseconds != 0
+            && (!self.state.cluster.isOn || self.service.clusterMode.redirection == nil)
     }
 
     // MARK: - Commands
@@ -114,7 +115,9 @@ package final class Client {
             guard let command else { throw Self.unknown(arguments) }
             guard command.accepts(arguments.count) else { throw ReplyError.arity(arguments) }
             try command.checkLengths(of: arguments)
-            if self.service.lacksQuorum, self.state.cluster.isOn, !command.keys.isNone { throw ClusterMode.noQuorum }
+            if self.state.cluster.isOn, !command.keys.isNone {
+                try self.service.clusterMode.checkKeys(of: command, arguments, for: self)
+            }
             if !self.service.monitors.isEmpty, !self.isMonitor {
                 let (bucket, origin) = (self.state.queue?.bucket ?? self.state.bucket, self.connection?.remote ?? "")
                 self.service.monitors.show(Monitors.line(command, arguments, in: bucket, from: origin))

@@ -17,7 +17,7 @@ enum ClusterCommands {
 
     private static let disabled = ReplyError("ERR This instance has cluster support disabled")
 
-    /// Builds a command that only replies `OK`. Every node serves every key, so it has nothing to change.
+    /// Builds a command that only replies `OK`. There are no replicas or migrating slots for it to select.
     private static func accepted(_ name: String, _ flags: Command.Flags) -> Command {
         .client(name, arity: 1, flags) { _, client in
             guard client.state.cluster.isOffered else { throw Self.disabled }

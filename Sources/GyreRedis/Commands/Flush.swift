@@ -54,6 +54,10 @@ final class Flush {
         self.ask(.moment(after: nil)) { response in
             switch response {
             case .moment(let moment):
+                // A flush that cannot finish does not begin, so that its error can say that nothing was deleted.
+                if let failure = self.buckets.lazy.compactMap(self.service.host.failure(toList:)).first {
+                    return self.pause(after: failure) { self.fixMoment() }
+                }
                 self.walk = ClearWalk(buckets: self.buckets, moment: moment)
                 self.goOn()
             case .failed(let failure): self.pause(after: failure) { self.fixMoment() }

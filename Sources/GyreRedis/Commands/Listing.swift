@@ -15,6 +15,8 @@ struct Listing {
     private(set) var type: Keyword?
     /// The `MATCH` of a `SCAN`, as it was sent.
     private(set) var match: ByteBuffer?
+    /// If set, only the keys of these blocks of the `SlotMap` are listed.
+    var blocks: Set<Int>?
     private let pattern: GlobPattern?
 
     /// Lists all matching keys, in large pages.
@@ -47,8 +49,16 @@ struct Listing {
         self.match = match
     }
 
+    /// Restricts a scan to `blocks`, and enlarges its pages so that they still yield about `COUNT` keys.
+    mutating func restrict(to blocks: Set<Int>) {
+        self.blocks = blocks
+        let limit = Int(self.request.limit) * SlotMap.blockCount / max(1, blocks.count)
+        self.request.limit = UInt32(min(limit, Int(ListRequest.limitMax)))
+    }
+
     /// Returns the keys of a page that match the pattern and that the user may see.
     func shown(_ keys: [ByteBuffer], to rights: (any Rights)?) throws(ReplyError) -> [ByteBuffer] {
+        let keys = self.blocks.map { blocks in keys.filter { blocks.contains(SlotMap.block(of: $0)) } } ?? keys
         guard let found = self.pattern.map({ $0.filter(keys) }) ?? keys else {
             throw ReplyError(limit: "ERR the pattern takes too long to match; use a shorter pattern")
         }

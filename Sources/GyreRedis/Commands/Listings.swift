@@ -20,7 +20,14 @@ enum Listings {
             guard try client.service.clusterMode.listsKeys(matching: nil, for: client) else {
                 return { $0(.integer(0)) }
             }
-            return Self.size(for: client)
+            let size = Self.size(for: client)
+            guard let redirection = client.service.clusterMode.redirection(for: client) else { return size }
+            return { done in
+                size { reply in
+                    guard case .integer(let total) = reply else { return done(reply) }
+                    done(.count(redirection.share(of: Int(total))))
+                }
+            }
         },
         .server("flushdb", arity: -1, [.write, .walks, .deletes]) { try Self.flush([$1.state.bucket], $0, $1) },
         .server("flushall", arity: -1, [.write, .walks, .deletes, .allDatabases]) {
@@ -61,15 +68,20 @@ enum Listings {
     }
 
     @Sendable private static func scan(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
-        let (listing, service, user) = (
-            try Listing(scan: arguments, in: client.state.bucket), client.service, client.user
-        )
+        var listing = try Listing(scan: arguments, in: client.state.bucket)
+        let service = client.service
+        let user = client.user
         // A scan that has begun covers the whole database, even if the slot map has changed since.
         if listing.request.from == .start, try !service.clusterMode.listsKeys(matching: listing.match, for: client) {
             return { $0(Listing.reply([], next: nil)) }
         }
-        return { done in
+        let redirection = service.clusterMode.redirection(for: client)
+        if let redirection { listing.restrict(to: redirection.resumeScan(at: listing.request.from.rawValue)) }
+        return { [listing] done in
             Self.list(listing, for: user, service, done) { page in
+                if let next = page.next, let blocks = listing.blocks {
+                    redirection?.suspendScan(at: next.rawValue, listing: blocks)
+                }
                 guard listing.type != nil else { return done(Listing.reply(page.names, next: page.next)) }
                 var found: [ByteBuffer] = []
                 service.readHeads(page.names.compactMap { try? ObjectName(bucket: listing.bucket, key: $0) }) { key in
@@ -82,10 +94,11 @@ enum Listings {
     }
 
     @Sendable private static func keys(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
-        let listing = Listing(client.state.bucket, pattern: try GlobPattern(arguments[1]))
+        var listing = Listing(client.state.bucket, pattern: try GlobPattern(arguments[1]))
         guard try client.service.clusterMode.listsKeys(matching: arguments[1], for: client) else {
             return { $0(.array([])) }
         }
+        listing.blocks = client.service.clusterMode.redirection(for: client)?.listedBlocks
         var pages: [ByteBuffer] = []
         var (count, bytes) = (0, 0)
         var reservation = Reservation(in: client.service.memory)

@@ -55,6 +55,7 @@ enum Transactions {
             guard !queue.isBroken else {
                 throw ReplyError("EXECABORT Transaction discarded because of previous errors.")
             }
+            try client.service.clusterMode.redirection(for: client)?.checkKeys(of: queue.commands)
             if let refusal = queue.commands.refusal { return refusal }
             if let batch = try client.isolate(queue.commands, watch) {
                 client.enter(batch, isExec: true, bytes: queue.keptBytes + (watch?.keptBytes ?? 0))

@@ -13,11 +13,13 @@ struct ClusterSession {
         let deadline: Instant
     }
 
-    /// Whether the node runs with `--resp-cluster on`.
+    /// Whether the node runs with `--resp-cluster on` or `redirect`.
     let isOffered: Bool
     /// The version of the slot map that the client is assumed to know. Initially, the version when it connected.
     var mapVersion: UInt64
     var refusedListing: RefusedListing?
+    /// Until this time, the client is redirected even if the nodes disagree on the map (see `Redirection`).
+    var redirectedUntil = Instant.start
     /// Whether the client has sent `GYRE.STANDALONE`.
     var isStandalone = false
     /// Whether the client has asked for a push message when the slot map changes.
@@ -38,6 +40,8 @@ struct ClusterSession {
 /// database, and the others report no keys. If the pattern has a hash tag, the node with the tag's slot answers.
 /// Otherwise the *listing node* does, which has slot 0. It has held slots longest, so a client with an outdated map
 /// knows it too (docs/internals/messaging.md#cluster-mode).
+///
+/// If this node and all holders run with `--resp-cluster redirect`, `Redirection` replaces these rules.
 final class ClusterMode {
     /// Client libraries react to this error code by requesting the slot map again.
     static let noQuorum = ReplyError(
@@ -54,6 +58,11 @@ final class ClusterMode {
     /// The nodes that hold slots, listing node first. Empty while this node reaches too few other nodes.
     private(set) var holders: [SlotHolder] = []
     private(set) var map = SlotMap([])
+    private(set) var mapDigest: UInt64 = 0
+    /// The members for which `map` has homes. Empty if it is not such a map.
+    private var members: [NodeID] = []
+    /// Nil unless the node runs with `--resp-cluster redirect`, and so do all holders.
+    private(set) var redirection: Redirection?
     /// Counts the changes of `map`.
     private var mapVersion: UInt64 = 0
     private var mapsGiven: UInt64 = 0
@@ -84,6 +93,7 @@ final class ClusterMode {
     /// The error to send instead of the map, or nil if clients may use the map. A node that has just started may not
     /// have heard from all others yet.
     var refusal: ReplyError? {
+        if self.redirection != nil, !self.holders.isEmpty { return nil }
         guard self.localHolder != nil else { return self.service.lacksQuorum ? Self.noQuorum : Self.noSlots }
         return self.missesListingNode ? Self.incompleteMap : nil
     }
@@ -104,9 +114,24 @@ final class ClusterMode {
         let localIndex = holders.firstIndex { $0.node == self.service.host.nodeID } ?? 0
         let flushing = Set(offers.filter(\.isFlushing).map(\.node))
         self.isOlderNodeFlushing = holders.prefix(localIndex).contains { flushing.contains($0.node) }
-        guard holders != self.holders else { return }
+        let allRedirect = offers.allSatisfy { $0.clusterRole.since == 0 || $0.mapDigest != nil }
+        self.updateMap(holders, hasHomes: allRedirect && !holders.isEmpty)
+        guard allRedirect, self.service.clusterSupport == .redirect else {
+            self.redirection = nil
+            return
+        }
+        let redirection = self.redirection ?? Redirection(self.service)
+        self.redirection = redirection
+        redirection.update(self.map, digest: self.mapDigest, members: self.members, offers: offers)
+    }
+
+    private func updateMap(_ holders: [SlotHolder], hasHomes: Bool) {
+        // A holder can announce itself before this node has learned of its ring.
+        let members = hasHomes ? Set(self.service.host.ringMembers + holders.map(\.node)).sorted() : []
+        guard holders != self.holders || members != self.members else { return }
         self.holders = holders
-        self.adopt(SlotMap(holders))
+        self.members = members
+        self.adopt(hasHomes ? SlotMap(holders, homesOf: members) : SlotMap(holders))
         guard !holders.isEmpty, !self.listeners.isEmpty, !self.isNotificationDue else { return }
         self.isNotificationDue = true
         // Defer the notification, because this may be called in the middle of a command.
@@ -123,15 +148,31 @@ final class ClusterMode {
             if isLocal, !wasLocal { self.gainedInVersion = self.mapVersion }
         }
         self.map = map
+        self.mapDigest = map.digest
+    }
+
+    /// The redirection that applies to a client, if any.
+    func redirection(for client: Client) -> Redirection? { client.state.cluster.isOn ? self.redirection : nil }
+
+    /// Throws if a cluster client must not run a command with keys on this node.
+    func checkKeys(of command: Command, _ arguments: Arguments, for client: Client) throws(ReplyError) {
+        if self.service.lacksQuorum { throw Self.noQuorum }
+        try self.redirection?.checkKeys(of: command, arguments, for: client)
     }
 
     // MARK: - Listings
 
-    /// Whether the client gets all matching keys of the database from this node, or none.
+    /// Whether the client gets matching keys from this node. It gets all of them unless a `Redirection` applies.
     ///
     /// Throws if the client may not know the node that answers, because an empty reply would then hide keys.
     func listsKeys(matching pattern: ByteBuffer?, for client: Client) throws(ReplyError) -> Bool {
         guard client.state.cluster.isOn else { return true }
+        if self.redirection != nil {
+            if self.service.lacksQuorum { throw Self.noQuorum }
+            // Without holders, no node would report the keys.
+            if self.holders.isEmpty { throw Self.noSlots }
+            return true
+        }
         let block = (pattern.flatMap(Self.slot(ofPattern:)) ?? 0) / SlotMap.slotsPerBlock
         let isLocal = self.map.node(ofBlock: block) == self.service.host.nodeID
         // If this node has slots and merely cannot see the listing node, it must still give empty replies for other

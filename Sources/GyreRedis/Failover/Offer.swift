@@ -23,7 +23,7 @@ struct Offer: Equatable {
 
     /// The node's role for Redis Cluster clients.
     enum ClusterRole: Equatable {
-        /// The node runs without `--resp-cluster on`.
+        /// The node runs with `--resp-cluster off`.
         case standalone
         /// The node is starting, joining, leaving, stopping or degraded.
         case withoutSlots
@@ -51,6 +51,8 @@ struct Offer: Equatable {
     var listingNode: NodeID?
     /// Whether a node in cluster mode is running `FLUSHALL` or `FLUSHDB`.
     var isFlushing = false
+    /// The `SlotMap.digest` of the sender's map. Nil unless the sender runs with `--resp-cluster redirect`.
+    var mapDigest: UInt64?
 
     /// The flags on the wire.
     private struct Flags: OptionSet {
@@ -62,6 +64,7 @@ struct Offer: Equatable {
         static let wantsReply = Flags(rawValue: 8)
         static let isClusterNode = Flags(rawValue: 16)
         static let isFlushing = Flags(rawValue: 32)
+        static let redirects = Flags(rawValue: 64)
     }
 
     /// The offer as it is sent to a peer that does not support cluster mode. Every node except the listing node reports
@@ -81,6 +84,7 @@ struct Offer: Equatable {
         if wantsReply { flags.insert(.wantsReply) }
         if self.clusterRole != .standalone { flags.insert(.isClusterNode) }
         if self.isFlushing { flags.insert(.isFlushing) }
+        if self.mapDigest != nil { flags.insert(.redirects) }
         var writer = ByteWriter()
         writer.writeInteger(self.standing.rawValue)
         writer.writeInteger(flags.rawValue)
@@ -90,6 +94,7 @@ struct Offer: Equatable {
             writer.writeInteger(self.clusterRole.since)
             writer.writeInteger(self.listingNode?.rawValue ?? 0)
         }
+        if let mapDigest = self.mapDigest { writer.writeInteger(mapDigest) }
         return writer.finish()
     }
 }
@@ -105,6 +110,8 @@ struct Offer: Equatable {
 /// - flag 8: The receiver answers with its own offer.
 /// - flag 16: The node runs in cluster mode. Sent only to peers of version 25 or later.
 /// - flag 32: The node is running a flush. Sent only with flag 16.
+/// - flag 64: The node redirects clients, and the offer ends with the u64 digest of its slot map. Sent only with flag
+///   16. Versions before 28 ignore the flag and the digest.
 ///
 /// With flag 16, two u64 follow the address: the cluster time in ms since which the node has held hash slots, and the
 /// ID of the listing node that it sees. Each is 0 if there is none. An older peer receives neither, and receives
@@ -126,6 +133,10 @@ extension Offer {
             offer.isFlushing = flags.contains(.isFlushing)
             offer.listingNode = listingNode == 0 ? nil : NodeID(rawValue: listingNode)
             offer.clusterRole = since == 0 ? .withoutSlots : .holdsSlots(since: since)
+        }
+        if flags.contains(.redirects) {
+            guard let mapDigest = try? reader.readFixed(as: UInt64.self) else { return nil }
+            offer.mapDigest = mapDigest
         }
         return (offer, flags.contains(.wantsReply))
     }

@@ -2,21 +2,31 @@ import GyreBase
 import GyreData
 import NIOCore
 
+/// The value of `--resp-cluster`.
+package enum ClusterSupport: String, Sendable {
+    case off
+    /// The node answers Redis Cluster clients, and serves every key.
+    case on
+    /// The node answers Redis Cluster clients, and redirects the keys outside its slots.
+    case redirect
+}
+
 /// The startup settings that a node reports to Redis clients.
 package struct SentinelSettings: Sendable {
     let cluster: String
     let address: RedisAddress?
     let syncs: Bool
-    /// Whether the node runs with `--resp-cluster on`.
-    let isClusterNode: Bool
+    let clusterSupport: ClusterSupport
 
     /// `address` is nil for a node without a Redis port; `syncs` stands for `--durability always`.
-    package init(cluster: String, address: RedisAddress?, syncs: Bool, isClusterNode: Bool) {
+    package init(cluster: String, address: RedisAddress?, syncs: Bool, clusterSupport: ClusterSupport) {
         self.cluster = cluster
         self.address = address
         self.syncs = syncs
-        self.isClusterNode = isClusterNode
+        self.clusterSupport = clusterSupport
     }
+
+    var isClusterNode: Bool { self.clusterSupport != .off }
 }
 
 /// Tracks which nodes accept Redis clients, and notifies subscribers when their node changes. It does nothing until
@@ -42,6 +52,8 @@ final class Sentinel {
     /// Whether any client of the cluster has sent `SENTINEL`. Until then, switch messages are not delivered to patterns
     /// such as `*`, whose applications would not expect them.
     var isAsked = false
+    /// Whether the node has withdrawn its offer for a planned stop, although it still serves its clients.
+    var isAboutToStop = false
     /// The nodes to which clients may be sent, including this one. Empty while this node hears from too few others.
     private(set) var offers: [Offer] = []
     /// The offers on which the last notification of subscribers was based. Once set, this is never empty.
@@ -141,7 +153,8 @@ final class Sentinel {
         guard let settings = self.settings else { return }
         let host = self.service.host
         let isInTouch = self.isInTouch
-        let canServe = isInTouch && settings.address != nil && host.servesClients && !host.isStopping
+        let isStopping = host.isStopping || self.isAboutToStop
+        let canServe = isInTouch && settings.address != nil && host.servesClients && !isStopping
         let serves = canServe && !host.shedsClients
         if !serves { self.servedBeats = 0 }
         let isOpen = self.servedBeats >= Self.beatsUntilOpen && host.isNormalMember
@@ -150,6 +163,8 @@ final class Sentinel {
             address: settings.address ?? RedisAddress(host: "", port: 0), syncs: settings.syncs, isAsked: self.isAsked,
             beats: !self.service.isLargeCluster,
             clusterRole: settings.isClusterNode ? self.clusterRole(serves: serves, isOpen: isOpen) : .standalone)
+        // The digest is not known yet, but the map depends on whether there is one.
+        if settings.clusterSupport == .redirect { localOffer.mapDigest = 0 }
         let all = self.peers.values.filter { $0.silentBeats < Self.beatsUntilDown }.map(\.offer) + [localOffer]
         self.offers = all.filter { isInTouch && $0.standing != .closed }.sorted { $0.node.rawValue < $1.node.rawValue }
         // If no other node is available, offer this degraded one, which still serves some requests.
@@ -159,6 +174,7 @@ final class Sentinel {
             self.service.clusterMode.update(self.offers)
             localOffer.listingNode = self.service.clusterMode.holders.first?.node
             localOffer.isFlushing = self.service.flushes > 0
+            if localOffer.mapDigest != nil { localOffer.mapDigest = self.service.clusterMode.mapDigest }
         }
         if localOffer != self.localOffer {
             self.localOffer = localOffer

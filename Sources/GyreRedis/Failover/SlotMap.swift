@@ -1,4 +1,5 @@
 import GyreBase
+import NIOCore
 
 /// A node to which Redis Cluster clients are sent.
 struct SlotHolder: Equatable {
@@ -21,9 +22,9 @@ extension [Offer] {
 
 /// Assigns the hash slots of Redis Cluster to nodes (docs/internals/messaging.md#cluster-mode).
 ///
-/// Blocks of slots are assigned by rendezvous hashing, so nodes that know the same holders compute the same map, and a
-/// node that comes or goes moves only its own slots.
-struct SlotMap {
+/// Nodes that know the same holders and members compute the same map, and a node that stops or returns moves only its
+/// own slots.
+struct SlotMap: Equatable {
     /// Consecutive slots of one node.
     struct Run {
         var slots: ClosedRange<Int>
@@ -37,11 +38,34 @@ struct SlotMap {
     /// The holder of each block. Empty if there are no holders.
     private let blocks: [SlotHolder]
 
-    /// The first of `holders` is the listing node, which gets the first block.
+    /// Assigns the blocks by rendezvous hashing. The first of `holders` is the listing node, and gets the first block.
     init(_ holders: [SlotHolder]) {
         let blocks = 0..<(holders.isEmpty ? 0 : Self.blockCount)
         self.blocks = blocks.map { $0 == 0 ? holders[0] : Self.holder(ofBlock: $0, among: holders) }
     }
+
+    /// Gives each of the sorted `members` one range, its *home*. The holders share the homes of the other members.
+    init(_ holders: [SlotHolder], homesOf members: [NodeID]) {
+        precondition(!holders.isEmpty, "a map needs a holder")
+        let holders = holders.sorted { $0.node.rawValue < $1.node.rawValue }
+        self.blocks = members.indices.flatMap { index -> [SlotHolder] in
+            let count = Self.home(at: index, of: members.count).count
+            if let holder = holders.first(where: { $0.node == members[index] }) {
+                return Array(repeating: holder, count: count)
+            }
+            return (0..<count).map { holders[(index + $0 * holders.count / count) % holders.count] }
+        }
+    }
+
+    /// The blocks that belong to a member while it holds slots.
+    static func home(at index: Int, of memberCount: Int) -> Range<Int> {
+        (index * Self.blockCount / memberCount)..<((index + 1) * Self.blockCount / memberCount)
+    }
+
+    static func block(of key: ByteBuffer) -> Int { ClusterShard.slot(of: key) / Self.slotsPerBlock }
+
+    /// Equal for maps that assign all blocks to the same nodes.
+    var digest: UInt64 { self.blocks.reduce(0) { StableHash.xxh3($1.node.rawValue, seed: $0) } }
 
     /// The runs of consecutive slots, in slot order.
     var runs: [Run] {
@@ -59,6 +83,8 @@ struct SlotMap {
     }
 
     func node(ofBlock block: Int) -> NodeID? { self.blocks.isEmpty ? nil : self.blocks[block].node }
+
+    func holder(ofBlock block: Int) -> SlotHolder? { self.blocks.isEmpty ? nil : self.blocks[block] }
 
     func slots(of node: NodeID) -> [ClosedRange<Int>] { self.runs.filter { $0.holder.node == node }.map(\.slots) }
 

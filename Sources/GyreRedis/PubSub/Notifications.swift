@@ -60,7 +60,15 @@ final class Notifications {
     private static let interval = TimeSpan.seconds(10)
 
     private unowned let service: RedisService
-    var setting = NotificationSetting() { didSet { if self.setting != oldValue, self.isWanted { self.announce() } } }
+    var setting = NotificationSetting() {
+        didSet {
+            guard self.setting != oldValue else { return }
+            if self.isWanted { self.announce() }
+            self.save?("\(self.setting.setAt) \(self.setting.text)\n")
+        }
+    }
+    /// Stores the text from which `restore` recovers the setting.
+    var save: ((String) -> Void)?
     /// How many subscriptions of this node are to keyspace channels.
     private var subscriptions = 0
     /// The number of subscriptions to patterns such as `*`, which get only the notifications that the setting enables.
@@ -70,6 +78,16 @@ final class Notifications {
     private var wantedUntil = Instant.start
 
     init(_ service: RedisService) { self.service = service }
+
+    /// Adopts the setting that an earlier process has saved. Returns false if the text is malformed.
+    func restore(_ saved: String) -> Bool {
+        let words = saved.split(whereSeparator: \.isWhitespace)
+        guard (1...2).contains(words.count), let setAt = UInt64(words[0]), setAt < 1 << 63,
+            let setting = try? NotificationSetting(ByteBuffer(string: words.dropFirst().joined()), setAt: setAt)
+        else { return false }
+        self.setting = max(self.setting, setting)
+        return true
+    }
 
     /// Whether `channel` is a keyspace or keyevent channel.
     static func isNotificationChannel(_ channel: ByteBuffer) -> Bool {
@@ -117,6 +135,15 @@ final class Notifications {
         let isDelete = event.elementsEqual("del".utf8)
         guard isDelete || event.elementsEqual("expired".utf8) else { return true }
         return self.setting.contains(isDelete ? "g" : "x") && self.setting.contains(namesKey ? "K" : "E")
+    }
+
+    /// Whether the message is a notification that another node delivers to Redis Cluster clients, which subscribe on
+    /// every node.
+    func concernsOtherNode(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
+        guard let redirection = self.service.clusterMode.redirection, Self.isNotificationChannel(channel),
+            let subject = Self.subject(of: channel)
+        else { return false }
+        return !redirection.holds(subject.key ?? message)
     }
 
     func onSecond(at now: Instant) {

@@ -168,9 +168,11 @@ final class Subscriptions {
         let found = self.patterns(matching: channel)
         self.spend(steps: found.steps)
         let shown = Channel.shown(channel)
+        let isForeign = self.service.notifications.concernsOtherNode(message, on: channel)
         func push(_ head: [Reply], to entry: Entry?) {
             for client in (entry?.clients ?? [:]).values {
                 self.spent.steps += Self.pushSteps
+                if isForeign, client.state.cluster.isOn { continue }
                 guard client.user.rights()?.hears(message, on: shown) ?? true else { continue }
                 client.push(.push(head + [.bulk(shown), .bulk(message)]))
             }

@@ -26,6 +26,7 @@ extension NodeShell: RedisHost {
     }
     func isMember(_ node: NodeID) -> Bool { self.member(node)?.state != .removed }
 
+    var ringMembers: [NodeID] { self.node.ring.members.map(\.node) }
     var memberCount: Int { self.node.ring.members.count }
     var routingStamp: UInt64 { self.node.routingStamp }
     func canReach(_ node: NodeID) -> Bool { self.node.canReach(node) }
@@ -49,6 +50,7 @@ extension NodeShell: RedisHost {
     func count(_ shortfall: TransactionShortfall) { self.deliver(.shortfall(shortfall)) }
 
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.withNode { $0.mayHaveKeys(in: bucket) } }
+    func failure(toList bucket: ByteBuffer) -> Failure? { self.withNode { $0.failure(toList: bucket) } }
     func isFirstOwner(of name: ObjectName) -> Bool { self.withNode { $0.isFirstOwner(of: name) } }
     var sealingTable: SealingTable? { self.node.sealingTable }
     func safeWrites(like name: ObjectName) -> QuorumSize { self.withNode { $0.safeWrites(like: name) } }

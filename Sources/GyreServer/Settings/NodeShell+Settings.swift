@@ -19,7 +19,7 @@ extension NodeShell {
         self.redis.beginSentinel(
             SentinelSettings(
                 cluster: options.cluster, address: address, syncs: options.durability == .always,
-                isClusterNode: options.isRespCluster))
+                clusterSupport: options.respCluster))
     }
 
     /// The current values of all settings.

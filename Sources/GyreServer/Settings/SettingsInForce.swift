@@ -3,6 +3,7 @@ package import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode
+import GyreRedis
 import GyreSecurity
 import GyreTLS
 import Logging
@@ -110,7 +111,7 @@ package struct SettingsInForce: Sendable {
             ("name", options.name), ("data", options.dataDirectory), ("cluster", options.cluster),
             ("zone", options.zone), ("listen", options.listen.description), ("resp", options.resp?.description),
             ("advertise", (options.advertise ?? options.listen).description),
-            ("resp-advertise", options.advertisedResp?.description), ("resp-cluster", onOff(options.isRespCluster)),
+            ("resp-advertise", options.advertisedResp?.description), ("resp-cluster", options.respCluster.rawValue),
             ("region", options.region), ("advertise-region", options.regionAdvertise?.description),
             ("region-links", onOff(options.hasRegionLinks)),
             ("seed", Set(options.seeds).sorted().map(\.description).joined(separator: ",")),

@@ -3,7 +3,7 @@ package import GyreCausality
 import GyreData
 package import GyreMessages
 import GyreNode
-import GyreRedis
+package import GyreRedis
 package import GyreStorage
 package import NIOCore
 
@@ -157,10 +157,12 @@ package final class RedisCluster {
     package func id(of node: Int) -> NodeID { self.world.nodes[node].id }
 
     /// Makes a node act as a Sentinel for the cluster `shop` until it stops. Its port is 7000 plus its index.
-    package func beginSentinel(_ node: Int, host: String? = "h", syncs: Bool = true, isClusterNode: Bool = false) {
+    package func beginSentinel(
+        _ node: Int, host: String? = "h", syncs: Bool = true, clusterSupport: ClusterSupport = .off
+    ) {
         let address = host.map { RedisAddress(host: $0, port: UInt16(7_000 + node)) }
         self.host(node).service.beginSentinel(
-            SentinelSettings(cluster: "shop", address: address, syncs: syncs, isClusterNode: isClusterNode))
+            SentinelSettings(cluster: "shop", address: address, syncs: syncs, clusterSupport: clusterSupport))
     }
 
     /// Tells the Redis layer of a node that it is about to stop.

@@ -217,6 +217,7 @@ final class SimRedisHost: RedisHost {
         self.machine.incarnation?.node.membership.record(of: node)?.state != .removed
     }
 
+    var ringMembers: [NodeID] { self.machine.incarnation?.node.ring.members.map(\.node) ?? [] }
     var memberCount: Int { self.machine.incarnation?.node.ring.members.count ?? 0 }
     var routingStamp: UInt64 { self.machine.incarnation?.node.routingStamp ?? 0 }
     func canReach(_ node: NodeID) -> Bool { self.machine.incarnation?.node.canReach(node) ?? false }
@@ -242,6 +243,8 @@ final class SimRedisHost: RedisHost {
     }
 
     var isLinked: Bool { self.machine.incarnation?.node.isLinked ?? false }
+
+    func failure(toList bucket: ByteBuffer) -> Failure? { self.machine.incarnation?.node.failure(toList: bucket) }
 
     func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
         self.machine.incarnation?.node.refusal(ofWritesTo: bucket)

@@ -8,6 +8,7 @@ import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreMetrics
+import GyreRedis
 import GyreReports
 import GyreSecurity
 import GyreServer
@@ -182,10 +183,10 @@ struct ServeCommand: AsyncParsableCommand {
     var respAdvertise: String?
     @Option(
         help: """
-            Accept Redis Cluster clients: on or off. With on, only one node reports keys in SCAN, KEYS and DBSIZE, \
-            because these clients combine the replies of all nodes. Default: off.
+            Accept Redis Cluster clients: redirect, on or off. With redirect, the node behaves as in Redis Cluster. \
+            With on, it serves every key, but only one node lists and counts keys. Default: off.
             """,
-        completion: .list(["on", "off"]))
+        completion: .list(["redirect", "on", "off"]))
     var respCluster: String?
     @Option(help: "Region name of this cluster, such as eu. Use 'gyre region add' to link regions.") var region: String?
     @Option(help: "HOST:PORT that other regions use to reach this node, if it differs from --advertise.")
@@ -321,7 +322,10 @@ struct ServeCommand: AsyncParsableCommand {
         let listeners = try self.readListeners(settings, host: options.listen.host)
         options.resp = try settings.address(self.resp, "resp", host: options.listen.host)
         options.respAdvertise = try settings.address(self.respAdvertise, "resp-advertise", port: 0)
-        options.isRespCluster = try settings.isOn(self.respCluster, "resp-cluster") ?? false
+        options.respCluster =
+            try settings.mode(
+                self.respCluster, "resp-cluster", mustBe: "redirect, on or off", on: "on",
+                ClusterSupport.init(rawValue:)) ?? .off
         options.otherListeners = listeners.http.map { [$0] } ?? []
         options.tls = try self.tls.settings(settings)
         options.leastAccess =

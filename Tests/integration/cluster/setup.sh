@@ -1,2 +1,2 @@
 # shellcheck shell=bash
-# packages: haproxy php-cli php-nrk-predis redis-server redis-tools ruby-redis
+# packages: haproxy php-cli php-nrk-predis php-redis redis-server redis-tools ruby-redis
