@@ -37,12 +37,12 @@ extension GyreError {
     private static func unavailable(needed: Int, got: Int) -> GyreError {
         // Omit a count of 0, because a node also reports 0 when it gave up without counting.
         let reached = got == 0 ? "" : ", \(got) reached"
-        // Always add this warning, because the failure does not say whether the bucket is strict.
-        let warning = "in a strict bucket, a quorum below a majority gives up the strict guarantee"
+        // A lower quorum is not suggested. The failure does not say whether the request has a quorum to choose, or
+        // whether its bucket is strict and would lose that guarantee.
         return GyreError(
             .unavailable, "not enough replicas are reachable (\(needed) required\(reached)); nothing was changed",
-            try: "check which nodes are down, or lower the quorum with the reads: or writes: argument; \(warning)",
-            command: "check which nodes are down with 'gyre status', or lower the read or write quorum; \(warning)",
+            try: "check which nodes are down, and retry when they are running again",
+            command: "check which nodes are down with 'gyre status', and start or replace them",
             needed: needed, got: got)
     }
 

@@ -102,16 +102,17 @@ def test_bucket_list_uses_the_words_of_bucket_show(cluster):
     assert [bucket["strict"] for bucket in node.json("bucket", "list")["buckets"]] == ["in_force", "off"]
 
 
-def test_the_advice_to_lower_the_quorum_names_its_cost(cluster):
+def test_the_advice_for_an_unavailable_key_fits_every_bucket(cluster):
     nodes = cluster(3, partitions=16)
     wait_until_in_force(nodes)
     for node in nodes[1:]:
         node.stop()
-    warning = "a quorum below a majority gives up the strict guarantee"
-    assert warning in nodes[0].gyre("get", "cart", "--bucket=redis", code=2).stderr
-    response = nodes[0].http("GET", "/buckets/redis/keys/cart")
-    assert response.status == 503
-    assert warning in response.text
+    for bucket in ("redis", "carts"):
+        response = nodes[0].http("GET", f"/buckets/{bucket}/keys/cart")
+        assert response.status == 503
+        for text in (response.text, nodes[0].gyre("get", "cart", f"--bucket={bucket}", code=2).stderr):
+            assert "check which nodes are down" in text
+            assert "strict" not in text and "lower" not in text
 
 
 def test_each_region_has_its_own_setting(cluster):
