@@ -17,8 +17,8 @@ extension GyreClient {
     /// With `conflicts=siblings`, an update wins over a concurrent delete, and the result keeps the TTL of the sibling
     /// that lives longest. Set `conflicts` before you use a bucket, because a change to `lww` hides unmerged siblings.
     ///
-    /// With `conflicts=lww`, the update fails with `badRequest` while a transaction cannot be atomic, and if the
-    /// cluster is linked to other regions and the bucket has no home region.
+    /// With `conflicts=lww`, the update fails with `badRequest` while a transaction cannot be atomic (see
+    /// `GyreError.isNotAtomic`), and if the cluster is linked to other regions and the bucket has no home region.
     /// - Parameters:
     ///   - bucket: the bucket of the key.
     ///   - key: the key to update.

@@ -26,6 +26,7 @@ extension GyreError {
             case .longList: .longList
             case .corrupt: .corrupt
             case .missingSegment: .missingSegment
+            case .notAtomic: .notAtomic
             case .exists: .exists
             case .lockBusy: .lockBusy
             case .conflict: .conflict
@@ -113,6 +114,12 @@ extension GyreError {
         .corrupt, "a segment of this list is missing",
         try: "repair the cluster or restore a backup, or drop the lost elements with LTRIM",
         command: "run 'gyre repair' or restore a backup, or drop the lost elements with LTRIM")
+
+    private static let notAtomic = GyreError(
+        .badRequest,
+        "the transaction cannot be atomic while a node is down or runs an older version; nothing was changed",
+        try: "retry when all nodes are running and upgraded",
+        command: "check the nodes with 'gyre status', and retry when all are running and upgraded")
 
     private static let exists = GyreError(
         .exists, "the key already has a value", try: "read the key first, or write without ifAbsent:",

@@ -23,8 +23,8 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
         case tooLarge
         /// The deadline passed.
         case timeout
-        /// The request is invalid, the stored value is not what it expected (see `found`), or access was denied (see
-        /// `isDenied`).
+        /// The request is invalid, the stored value is not what it expected (see `found`), access was denied (see
+        /// `isDenied`), or a transaction cannot be atomic at present (see `isNotAtomic`).
         case badRequest
         /// None of the reachable nodes is a member of the cluster yet.
         case notMember
@@ -85,6 +85,10 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// Whether a put was refused because disks are full. Deletes still work in that state.
     public var isDiskFull: Bool { self.cause == .diskFull }
+
+    /// Whether a transaction or an update was refused because it cannot be atomic while a node is down or runs an older
+    /// version. Nothing was changed, and the same call can succeed later, although `code` is `badRequest`.
+    public var isNotAtomic: Bool { self.cause == .notAtomic }
 
     /// Whether a write was refused because the home of its bucket is another region.
     package var isReadOnly: Bool { if case .readOnly = self.cause { true } else { false } }

@@ -83,10 +83,7 @@ private final class ClientCommitWork: Work {
         case .tooLarge: .tooLarge(limit: UInt64(TransactionLimits.bytesMax))
         case .key(.corrupt): .corrupt
         case .key, .abandoned: .badRequest("a key of the transaction cannot be written; nothing was changed")
-        case .notAtomic:
-            .badRequest(
-                "the transaction cannot be atomic while a node is down or runs an older version (see 'gyre status'); "
-                    + "nothing was changed")
+        case .notAtomic: .notAtomic
         }
     }
 }

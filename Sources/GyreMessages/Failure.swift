@@ -33,6 +33,9 @@ package enum Failure: Error, Hashable, Sendable {
     case corrupt
     /// A list refers to a segment that its owners do not have.
     case missingSegment
+    /// A client's transaction cannot be committed atomically while a node is down or runs an older version. Nothing was
+    /// changed.
+    case notAtomic
     /// The key has a value, and the put required that it has none.
     case exists
     /// Another request holds the key's lock, and this one does not wait. Nothing was changed.
@@ -86,6 +89,7 @@ extension Failure {
         case .longList: "the list is stored in segments, which this request cannot read"
         case .corrupt: "the record is corrupt on every replica that responded"
         case .missingSegment: "a segment of the list is missing"
+        case .notAtomic: "the transaction cannot be atomic while a node is down or runs an older version"
         case .exists: "the key already exists"
         case .lockBusy: "the key is locked by another request"
         case .conflict: "another request changed the key concurrently"

@@ -147,9 +147,18 @@ private func withNode(_ body: (GyreClient) async throws -> Void) async throws {
         arguments: [
             (Failure.missingSegment, "corrupt"), (.diskFull, "diskFull"), (.clocksDisagree, "unavailable"),
             (.longList, "badRequest"), (.readOnly(BucketHome("eu")), "badRequest"), (.lockBusy, "exists"),
-            (.conflict, "exists"),
+            (.conflict, "exists"), (.notAtomic, "badRequest"),
         ])
     func publicCodes(failure: Failure, name: String) { #expect(GyreError(failure).name == name) }
+
+    @Test func aTransactionThatCannotBeAtomicHasItsOwnProperty() {
+        let error = GyreError(Failure.notAtomic)
+        #expect(error.isNotAtomic)
+        #expect(!error.mayHaveHappened)
+        // Programs for earlier versions recognize the error by these words.
+        #expect(error.message.contains("cannot be atomic"))
+        #expect(!GyreError(.badRequest("the request is invalid")).isNotAtomic)
+    }
 
     @Test("the text of a bad request does not decide its cause")
     func textIsNotACause() {
@@ -161,6 +170,7 @@ private func withNode(_ body: (GyreClient) async throws -> Void) async throws {
         let failures: [Failure] = [
             .unavailable(needed: 2, got: 1), .unknown(needed: 2, got: 1), .overloaded, .tooLarge(limit: 1), .timeout,
             .notMember, .corrupt, .exists, .diskFull, .clocksDisagree, .longList, .missingSegment, .lockBusy, .conflict,
+            .notAtomic,
         ]
         for error in failures.map({ GyreError($0) }) {
             #expect(!error.description.contains("--") && !error.description.contains("'gyre"), "\(error)")

@@ -33,6 +33,12 @@ struct FailureCodecTests {
                     "a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM"
                 )
             ),
+            (
+                .notAtomic,
+                .badRequest(
+                    "the transaction cannot be atomic while a node is down or runs an older version (see 'gyre status'); nothing was changed"
+                )
+            ),
             (.unexpectedResponse, .badRequest("the node answered something else")),
             (.readOnly(BucketHome("eu")), .badRequest("the bucket is read-only here: its home is region eu")),
             (

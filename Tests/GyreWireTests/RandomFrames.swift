@@ -233,7 +233,7 @@ struct RandomFrames {
         let got = UInt8(self.random.below(256))
         return self.pick([
             .unavailable(needed: needed % 254 + 1, got: got), .diskFull, .clocksDisagree, .longList, .missingSegment,
-            .unexpectedResponse, .readOnly(BucketHome("eu", isMoving: got % 2 == 0)),
+            .notAtomic, .unexpectedResponse, .readOnly(BucketHome("eu", isMoving: got % 2 == 0)),
             .unknown(needed: needed, got: got), .overloaded,
             .tooLarge(limit: self.number()), .timeout, .badRequest(self.text(max: 100)), .notMember, .corrupt, .exists,
             .denied(self.text(max: 100)),

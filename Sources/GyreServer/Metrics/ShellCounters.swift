@@ -45,7 +45,7 @@ enum OutcomeLabel: Int, CaseIterable {
             case .overloaded: .overloaded
             case .timeout: .timeout
             case .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull, .readOnly, .longList,
-                .missingSegment, .lockBusy, .conflict, .unexpectedResponse:
+                .missingSegment, .notAtomic, .lockBusy, .conflict, .unexpectedResponse:
                 .refused
             }
         }

@@ -215,7 +215,8 @@ extension SimWorld {
             self.operations[index].isUncertain = true
             self.mark(.writeUnknown)
         case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull,
-            .clocksDisagree, .readOnly, .longList, .missingSegment, .lockBusy, .conflict, .unexpectedResponse:
+            .clocksDisagree, .readOnly, .longList, .missingSegment, .notAtomic, .lockBusy, .conflict,
+            .unexpectedResponse:
             if case .unavailable = failure { self.mark(.unavailable) }
             // If the only fault is a change of N, every owner is reachable, so the request must not fail.
             if self.plan.faults == [.replicas], self.plan.nodeCount > 1, operation.request.name != nil,

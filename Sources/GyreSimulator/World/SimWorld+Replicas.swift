@@ -143,7 +143,7 @@ extension Failure {
         switch self {
         case .badRequest, .denied, .tooLarge, .exists, .readOnly, .longList, .lockBusy, .conflict: true
         case .unavailable, .unknown, .overloaded, .timeout, .notMember, .corrupt, .diskFull, .clocksDisagree,
-            .missingSegment, .unexpectedResponse:
+            .missingSegment, .notAtomic, .unexpectedResponse:
             false
         }
     }

@@ -43,6 +43,13 @@ extension Failure {
         static let longList = "the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client"
         static let missingSegment =
             "a segment of this list is missing; run 'gyre repair' or restore a backup, or drop its elements with LTRIM"
+        static let notAtomic =
+            "the transaction cannot be atomic while a node is down or runs an older version (see 'gyre status'); "
+            + "nothing was changed"
+        /// The reason that earlier versions send for `notAtomic`.
+        static let formerNotAtomic =
+            "the transaction cannot be atomic while nodes run an older version or are down (see gyre status); "
+            + "nothing was changed"
         static let unexpectedResponse = "the node answered something else"
         static let home = "the bucket is read-only here: its home is region "
         static let movingHome = "the bucket is read-only here: its home is moving to region "
@@ -80,6 +87,7 @@ extension Failure {
         case .clocksDisagree: Self.unavailable(needed: .max, got: .max).encode(into: &buffer)
         case .longList: Self.badRequest(Reason.longList).encode(into: &buffer)
         case .missingSegment: Self.badRequest(Reason.missingSegment).encode(into: &buffer)
+        case .notAtomic: Self.badRequest(Reason.notAtomic).encode(into: &buffer)
         case .unexpectedResponse: Self.badRequest(Reason.unexpectedResponse).encode(into: &buffer)
         case .readOnly(let home, let bucket):
             let prefix = home.isRemoved ? Reason.removedHome : home.isMoving ? Reason.movingHome : Reason.home
@@ -119,6 +127,8 @@ extension Failure {
             self = .longList
         } else if reason == Reason.missingSegment {
             self = .missingSegment
+        } else if reason == Reason.notAtomic || reason == Reason.formerNotAtomic {
+            self = .notAtomic
         } else if reason == Reason.unexpectedResponse {
             self = .unexpectedResponse
         } else {
