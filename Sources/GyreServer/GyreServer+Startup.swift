@@ -93,7 +93,7 @@ extension GyreServer {
                 continue
             }
             if (directory.ring?.version ?? 0) == 0 { options.resolveSeeds(log) }
-            await RingNumbers.adopt(into: &options, directory, tls, on: loop)
+            try await RingNumbers.adopt(into: &options, directory, tls, on: loop)
             try RingNumbers.check(options, against: directory)
             if let presence = try await Self.checkIdentity(options, directory, tls, loop, log), !directory.isBehind {
                 try Self.note(RingNumbers(options, directory), in: directory)

@@ -220,7 +220,7 @@ package struct ServerOptions: Sendable {
         }
         try Self.check(pace: self.pace)
         try self.validateRegion()
-        _ = try self.makeNodeOptions()
+        _ = try self.withSufficientReplicas.makeNodeOptions()
     }
 
     private func validateRegion() throws(ServerError) {

@@ -27,6 +27,16 @@ extension ServerOptions {
         return Quorum.Given(all.filter(\.0).map(\.1))
     }
 
+    /// These options with the smallest N that their R and W allow, unless the operator specified N. The cluster's N is
+    /// not known until the data directory is open.
+    var withSufficientReplicas: ServerOptions {
+        let largest = max(self.reads, self.writes)
+        guard !self.areReplicasGiven, RingOptions.replicasRange.contains(largest) else { return self }
+        var options = self
+        options.replicas = max(self.replicas, largest)
+        return options
+    }
+
     /// Replaces the default N with the cluster's, unless the operator specified an R or W that exceeds it.
     fileprivate mutating func adopt(replicas found: UInt64) {
         guard let replicas = Int(exactly: found), RingOptions.replicasRange.contains(replicas),
@@ -48,23 +58,33 @@ extension RingNumbers {
     /// N and Q as command-line flags.
     var flags: String { "--replicas \(self.replicas) --partitions \(self.partitions)" }
 
-    /// Chooses N if the operator did not specify it. A member uses its recorded N, and a new node uses the N of the
-    /// cluster that its seeds have formed.
+    /// Chooses N if the operator did not specify it. Throws if R or W exceeds both the cluster's N and the default.
     static func adopt(
         into options: inout ServerOptions, _ directory: DataDirectory, _ tls: ServerTLS?, on loop: any EventLoop
-    ) async {
+    ) async throws(ServerError) {
         guard !options.areReplicasGiven else { return }
+        let found = await Self.replicasOfCluster(options, directory, tls, on: loop)
+        if let found { options.adopt(replicas: found) }
+        let largest = max(options.reads, options.writes)
+        guard largest > options.replicas else { return }
+        let remedy =
+            found == nil
+            ? "; no seed reported the N of an existing cluster, so start a seed first or set --replicas" : ""
+        throw .invalidOption(
+            "--reads (R) and --writes (W) must be between 1 and the number of replicas "
+                + "(N = \(found ?? UInt64(options.replicas))), not \(largest)\(remedy)")
+    }
+
+    /// The N that a member has recorded, or else the N of the cluster that the seeds have formed.
+    private static func replicasOfCluster(
+        _ options: ServerOptions, _ directory: DataDirectory, _ tls: ServerTLS?, on loop: any EventLoop
+    ) async -> UInt64? {
         let noted = directory.identity.numbers?.replicas
-        if directory.hasPlacement {
-            if let noted { options.adopt(replicas: noted) }
-            return
-        }
+        if directory.hasPlacement, let recorded = noted ?? directory.ring?.replicas.map(UInt64.init) { return recorded }
         let reports = await StatusQuestion(cluster: options.cluster, clusterID: directory.identity.clusterID, tls: tls)
             .askBriefly(options.otherSeeds, on: loop)
         let formed = reports.first { $0.cluster == options.cluster && $0.ringEpoch > 0 }
-        if let found = formed.map({ UInt64($0.replicas) }) ?? (directory.identity.replaces == nil ? nil : noted) {
-            options.adopt(replicas: found)
-        }
+        return formed.map { UInt64($0.replicas) } ?? (directory.identity.replaces == nil ? nil : noted)
     }
 
     /// Throws if N or Q differs from the recorded value. A single-node cluster may increase N, because it stores every

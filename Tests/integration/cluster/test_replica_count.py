@@ -6,7 +6,7 @@ import threading
 import time
 
 import pytest
-from harness import Error, until
+from harness import Error, StartupError, until
 
 KEYS = [f"key:{number}" for number in range(2000)]
 
@@ -164,3 +164,15 @@ def test_replicas_fall_and_rise_while_nodes_are_killed(cluster, changes):
     with writing(nodes, may_fail=False):
         first.gyre("replicas", 1, "--yes", "--wait")
     expect_copies(nodes, 1)
+
+
+def test_quorums_above_three_are_checked_against_the_n_of_the_cluster(cluster):
+    (first,) = nodes = cluster(1, partitions=16, replicas=5, wait=False)
+    until(lambda: first.json("status")["cluster_id"], "the cluster has formed")
+    first.restart(replicas=None, reads=4)
+    second = nodes.add(wait=False, replicas=None, writes=5)
+    until(lambda: [row["state"] for row in second.json("status")["nodes"]] == ["normal"] * 2, "the new node has joined")
+    with pytest.raises(StartupError, match=r"\(N = 5\), not 6"):
+        nodes.add(replicas=None, reads=6)
+    with pytest.raises(StartupError, match=r"\(N = 3\), not 4; .* set --replicas"):
+        nodes.add(replicas=None, reads=4, seed=None)
