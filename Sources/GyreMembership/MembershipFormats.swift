@@ -56,10 +56,18 @@ extension Membership {
         self.allMembers { $0.liveness != .dead && !$0.holdsFormat && $0.format >= format }
     }
 
-    /// Raises the format of the local disk, which cannot be undone. The other members follow.
+    /// Raises the format of the local disk. The other members follow, so this cannot be undone.
     package mutating func adopt(_ format: FormatVersion, into effects: inout [MembershipEffect]) {
         guard self.me.diskFormat < format else { return }
-        self.raiseDisk(to: format, into: &effects)
+        self.setDiskFormat(format, into: &effects)
+        self.finish(into: &effects)
+    }
+
+    /// Lowers the format of the local disk. This is safe only for a node that stores no data and has met no other node.
+    package mutating func resetFormat(to format: FormatVersion, into effects: inout [MembershipEffect]) {
+        precondition(self.peers.isEmpty, "another node may rely on the format of the local disk")
+        guard self.me.diskFormat > format else { return }
+        self.setDiskFormat(format, into: &effects)
         self.finish(into: &effects)
     }
 
@@ -77,10 +85,10 @@ extension Membership {
         var format = self.me.diskFormat
         for peer in self.peers where peer.record.state != .removed { format = max(format, peer.record.diskFormat) }
         guard format > self.me.diskFormat, self.allMembersRead(format) else { return }
-        self.raiseDisk(to: format, into: &effects)
+        self.setDiskFormat(format, into: &effects)
     }
 
-    private mutating func raiseDisk(to format: FormatVersion, into effects: inout [MembershipEffect]) {
+    private mutating func setDiskFormat(_ format: FormatVersion, into effects: inout [MembershipEffect]) {
         effects.append(.keepFormat(format))
         self.me.note(format: self.me.format, disk: format)
         self.me.recordVersion = Membership.raised(self.me.recordVersion)

@@ -219,6 +219,7 @@ struct ClusterIdentityTests {
         subject.advance(milliseconds: 5_000)
         #expect(subject.clusterID == id)
         #expect(subject.ring == RingState())
+        #expect(subject.node.diskFormat == (id == nil ? .valueFiles : .clusterIdentity))
     }
 
     @Test func aNodeWithoutSeedsThatTookAWriteStaysApart() throws {

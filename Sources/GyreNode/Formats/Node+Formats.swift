@@ -119,6 +119,14 @@ extension Node {
         self.adopt(format)
     }
 
+    /// Gives up the format that this node adopted for an empty cluster of its own, because the cluster that it rejoins
+    /// may use an older one. `keepsClusterID` tells whether that cluster has an ID.
+    mutating func resetFoundingFormat(keepsClusterID: Bool) {
+        // The storage engine cannot stop using value files while it runs.
+        let format: FormatVersion = keepsClusterID ? .clusterIdentity : .valueFiles
+        self.withMembership { membership, _, out in membership.resetFormat(to: format, into: &out) }
+    }
+
     private func mayLeadAdoption(of format: FormatVersion) -> Bool {
         self.membership.mayLeadAdoption(of: format) && self.regionsRead(format)
     }

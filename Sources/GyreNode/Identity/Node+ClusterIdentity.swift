@@ -69,7 +69,7 @@ extension Node {
 
     /// Whether the node has no seeds, has never met another node, and stores no client data or settings. This is false
     /// for a node that has lost only its store, which must keep its cluster ID.
-    private var isUnusedAndAlone: Bool {
+    package var isUnusedAndAlone: Bool {
         mutating get {
             !self.membership.hasSeeds && self.membership.members.count == 1 && !self.identity.hasStoredObjects
                 && (self.clusterID == nil || self.membership.me.replaces == nil) && self.inFlight == 0
@@ -89,6 +89,8 @@ extension Node {
     private mutating func joinAfresh(_ id: ClusterID?) {
         // A ring that is still being stored would undo the discard below. Do nothing now; the next dial retries.
         guard self.ringChange.keepsInFlight == 0 else { return }
+        // The format changes first, so that a crash cannot leave the founding format together with the new ID.
+        if self.clusterID != nil { self.resetFoundingFormat(keepsClusterID: id != nil) }
         self.setClusterID(id, keeping: [])
         self.identity.hasYielded = true
         let hadRing = self.ringChange.state != RingState()

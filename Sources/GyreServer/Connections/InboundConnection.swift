@@ -422,6 +422,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             }
             let format = FormatVersion(rawValue: hello.protocolVersion)
             guard format >= self.shell.diskFormat else {
+                // The peer's reply tells whether this is a wiped member, which then gives up its newer format.
+                if self.shell.withNode({ $0.isUnusedAndAlone }) { self.shell.dialBack(node, address) }
                 let refusal = SettingsRefusal(needed: self.shell.diskFormat, yours: format)
                 return self.refuseHandshake(refusal.reason, from: address)
             }

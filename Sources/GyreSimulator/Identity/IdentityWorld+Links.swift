@@ -76,15 +76,15 @@ extension IdentityWorld {
             return self.queue.schedule(.link(link, .endsAtDialler), after: Self.connectTimeout)
         }
         let replyAt = self.queue.now.advanced(by: self.links.drawLatency())
+        let mayDialBack = process.link(to: dialler.id) == nil && !process.foreignNodes.contains(dialler.id)
         guard dialler.setup.format >= listener.diskFormat else {
+            if mayDialBack, process.node.isUnusedAndAlone { self.dial(link.origin.address, from: listener) }
             return self.queue.schedule(.link(link, .refusal), at: replyAt)
         }
         link.listener = listener.index
         link.format = min(dialler.setup.format, listener.setup.format)
         process.inbound.append(link)
-        if process.link(to: dialler.id) == nil, !process.foreignNodes.contains(dialler.id) {
-            self.dial(link.origin.address, from: listener)
-        }
+        if mayDialBack { self.dial(link.origin.address, from: listener) }
         let reply = HelloReply(
             Welcome(
                 protocolVersion: link.format.rawValue, cluster: "simulated", node: listener.id,

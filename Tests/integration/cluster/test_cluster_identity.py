@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import re
 import shutil
 import threading
@@ -22,6 +23,10 @@ def status(node):
 
 def cluster_id(node):
     return status(node).get("cluster_id")
+
+
+def identity_file(node):
+    return json.loads((node.data / "identity.json").read_text())
 
 
 def member_names(node):
@@ -207,6 +212,24 @@ def test_wiped_node_rejoins(cluster, has_seeds):
     # The listener's own client has seen the node without an ID, or with the ID of its own empty cluster.
     until(lambda: wiped.http("GET", "/v1/status").json().get("healthy"), "the status page of the node is healthy")
     assert wiped.http("GET", "/v1/status").json()["cluster_id"] == identity
+
+
+def test_wiped_node_without_seeds_gives_up_the_format_of_its_own_cluster(cluster):
+    (first,) = nodes = cluster(1, partitions=16, replicas=3, replace_after="1s", hold_format="on", wait=False)
+    until(lambda: cluster_id(first), "the cluster has formed")
+    first.stop()
+    held = 23
+    (first.data / "identity.json").write_text(json.dumps(identity_file(first) | {"format_version": held}))
+    first.start()
+    nodes.add(wait=False)
+    wiped = nodes.add()
+    wiped.kill()
+    shutil.rmtree(wiped.data)
+    with first.paused(), nodes[1].paused():
+        wiped.start(seed=None)
+        until(lambda: cluster_id(wiped), "the node has formed a cluster of its own")
+    nodes.wait_until_healthy()
+    assert [identity_file(node)["format_version"] for node in nodes] == [held] * 3
 
 
 def test_wiped_node_without_seeds_stays_apart_after_it_took_a_write(cluster):

@@ -1,6 +1,7 @@
 """Upgrades a cluster under load and rolls it back, as docs/operating/upgrade.md describes. GYRE_OLD_BINARY is the earlier version."""
 
 import os
+import shutil
 import signal
 import threading
 import time
@@ -202,3 +203,20 @@ def test_rolling_upgrade_and_rollback_lose_no_write(cluster, node_count):
         print(f"{client.name}: {', '.join(f'{count} {what}' for what, count in sorted(client.figures.items()))}")
     problems = [problem for client in clients for problem in client.problems[:10]]
     assert not problems, "\n".join(problems)
+
+
+def test_an_upgraded_node_without_data_or_seeds_rejoins_older_nodes(cluster, old):
+    first, second, wiped = nodes = cluster(3, binary=old, partitions=16, replace_after="1s")
+    if not cluster_id(first.data):
+        pytest.skip("needs 0.13.0 or later as GYRE_OLD_BINARY")
+    assert first.client()("SET", "cart", "apples") == "OK"
+    wiped.kill()
+    shutil.rmtree(wiped.data)
+    with first.paused(), second.paused():
+        wiped.start(binary=cluster.binary, seed=None)
+        until(lambda: cluster_id(wiped.data), "the node has formed a cluster of its own")
+    nodes.wait_until_healthy()
+    assert disk_format(wiped.data) == disk_format(first.data)
+    wiped.restart(binary=old)
+    nodes.wait_until_healthy()
+    assert wiped.client()("GET", "cart") == "apples"
