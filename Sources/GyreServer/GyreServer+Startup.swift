@@ -36,7 +36,7 @@ extension GyreServer {
         settings.repairsItself = options.repairsItself
         let directory = try DataDirectory(
             path: options.dataDirectory, cluster: options.cluster, name: options.name, options: settings,
-            newest: options.format)
+            newest: options.format, recoverIdentity: { NodeIdentity(owner: $0, of: $1, options) })
         for event in directory.repairs { Self.log(event, to: log) }
         switch directory.origin {
         case .kept, .created: break
@@ -52,6 +52,7 @@ extension GyreServer {
             if directory.identity.numbers?.replicas ?? UInt64(options.replicas) == 1 {
                 log.error("cannot rebuild the keys of the previous store: the cluster keeps only 1 replica")
             }
+        case .recovered: log.warning("identity.json is missing; the node has recovered its identity from the store")
         case .identityWasLost:
             log.warning("identity.json is missing; the node keeps its data and starts with a new identity")
         }
@@ -139,7 +140,7 @@ extension GyreServer {
         let now = ShellClock().now.wall
         switch directory.origin {
         case .created, .storeWasLost: return PresenceState(check, isConfirmed: true)
-        case .kept, .identityWasLost: break
+        case .kept, .recovered, .identityWasLost: break
         }
         let known = recovered.members.flatMap(MembersDocument.decoded) ?? []
         let others = known.filter { $0.node != directory.identity.node && $0.state != .removed }.map(\.address)

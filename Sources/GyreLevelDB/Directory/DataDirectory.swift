@@ -1,6 +1,6 @@
 import Glibc
 package import GyreBase
-import GyreStorage
+package import GyreStorage
 import GyreSystem
 
 /// Why a data directory cannot be used. Each description includes a remedy.
@@ -41,7 +41,7 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
                 + "but this version supports formats only up to \(newestKnown); run a newer version of Gyre"
         case .identity(let path, let reason):
             "cannot read \(path): \(reason). Restore the file from a backup, or delete it. Without the file, "
-                + "the node keeps its data and starts with a new identity."
+                + "the node keeps its data and recovers its identity from the store."
         case .unusable(let path, let cause, _): "the store in \(path) cannot be opened: \(cause)"
         case .store(let error): error.description
         }
@@ -56,7 +56,9 @@ package enum IdentityOrigin: Hashable, Sendable {
     case created
     /// The store was missing. The node has a new identity, because it is unknown which dots `previous` issued.
     case storeWasLost(previous: NodeID)
-    /// `identity.json` was missing. The node has a new identity and keeps the stored objects.
+    /// `identity.json` was missing, and was recreated from the store.
+    case recovered
+    /// `identity.json` was missing and could not be recreated. The node has a new identity and keeps the stored objects.
     case identityWasLost
 }
 
@@ -80,8 +82,12 @@ package final class DataDirectory: Sendable {
     ///
     /// `name` replaces the recorded name. Throws if `cluster` differs from the recorded cluster, or if the directory
     /// has a format later than `newest`.
+    ///
+    /// If only `identity.json` is missing, `recoverIdentity` receives the store's owner and records. It returns the
+    /// identity to continue with, or nil if a new identity must take over the store.
     package init(
-        path: String, cluster: String, name: String, options: LevelDBOptions, newest: FormatVersion = .newest
+        path: String, cluster: String, name: String, options: LevelDBOptions, newest: FormatVersion = .newest,
+        recoverIdentity: (NodeID, RecoveredState) -> NodeIdentity? = { _, _ in nil }
     ) throws(DataDirectoryError) {
         self.path = path
         self.newest = newest
@@ -102,41 +108,71 @@ package final class DataDirectory: Sendable {
         options.spareFile = path + "/spare"
         if let room = Files.room(path) { options.fit(to: DiskRoom(freeBytes: room.free, sizeBytes: room.size)) }
         let hasStore = Files.exists(store + "/CURRENT") || Files.containsTables(store)
-        switch (noted, hasStore) {
-        case (let noted?, true): (self.origin, self.identity) = (.kept, noted.settled(name))
-        case (let noted?, false) where noted.isPending:
-            // This identity never had a store, so it has issued no dot and is safe to keep. A new identity would lose
-            // the ID of the node that this one replaces.
-            self.origin = noted.replaces.map { .storeWasLost(previous: $0) } ?? .created
-            self.identity = noted.settled(name)
-        case (let noted?, false):
-            self.origin = .storeWasLost(previous: noted.node)
-            var drawn = Self.drawnIdentity(cluster, name, replaces: noted.node)
-            drawn.numbers = noted.numbers
-            drawn.clusterID = noted.clusterID
-            if noted.clusterID != nil { drawn.format = .clusterIdentity }
-            self.identity = drawn
-        case (nil, true):
-            var drawn = Self.drawnIdentity(cluster, name)
-            if ValueFiles(inDirectory: store).isUsed { drawn.format = .valueFiles }
-            (self.origin, self.identity) = (.identityWasLost, drawn)
-        case (nil, false): (self.origin, self.identity) = (.created, Self.drawnIdentity(cluster, name))
-        }
-        if self.identity.format >= .valueFiles { options.keepsValueFiles = true }
+        var (origin, identity) = Self.chooseIdentity(noted, store: hasStore ? store : nil, cluster, name)
+        if identity.format >= .valueFiles { options.keepsValueFiles = true }
         // Power may fail between writing the identity and writing the store, and the next start must not find a store
         // with a different owner. A lost store is therefore recreated after the identity is written, whereas a store
         // without an identity is adopted before the identity is written.
-        let pending = self.identity.pending
+        let pending = identity.pending
         if noted != nil, !hasStore, noted != pending { try Self.write(pending, to: file) }
         (self.engine, self.repairs) = try Self.openStore(
-            in: path, identity: self.identity, noted: noted, isNew: !hasStore, options: options)
-        var current = self.identity
+            in: path, identity: identity, noted: noted, isNew: !hasStore, options: options)
+        if origin == .identityWasLost, let recovered = try Self.settleOwner(of: self.engine, identity, recoverIdentity)
+        {
+            guard recovered.format <= newest else {
+                throw .newerFormat(path: store, found: UInt64(recovered.format.rawValue), newestKnown: newest)
+            }
+            if recovered.format >= .valueFiles { self.engine.keepValueFiles() }
+            origin = .recovered
+            identity = recovered
+        }
+        self.origin = origin
+        self.identity = identity
+        var current = identity
         current.hasGaps = self.engine.recovered.gaps.hasGaps
         if try Self.notedIdentity(file, newest) != current { try Self.write(current, to: file) }
         Self.keepSpare(options.spareFile)
         do throws(FileError) { try Directories.sync(path) } catch {
             throw .inaccessible(path: path, reason: error.description)
         }
+    }
+
+    /// Chooses the identity with which the store is opened. `store` is nil if there is none yet.
+    private static func chooseIdentity(
+        _ noted: NodeIdentity?, store: String?, _ cluster: String, _ name: String
+    ) -> (IdentityOrigin, NodeIdentity) {
+        switch (noted, store) {
+        case (let noted?, _?): return (.kept, noted.settled(name))
+        case (let noted?, nil) where noted.isPending:
+            // This identity never had a store, so it has issued no dot and is safe to keep. A new identity would lose
+            // the ID of the node that this one replaces.
+            return (noted.replaces.map { .storeWasLost(previous: $0) } ?? .created, noted.settled(name))
+        case (let noted?, nil):
+            var drawn = Self.drawnIdentity(cluster, name, replaces: noted.node)
+            drawn.numbers = noted.numbers
+            drawn.clusterID = noted.clusterID
+            if noted.clusterID != nil { drawn.format = .clusterIdentity }
+            return (.storeWasLost(previous: noted.node), drawn)
+        case (nil, let store?):
+            var drawn = Self.drawnIdentity(cluster, name)
+            if ValueFiles(inDirectory: store).isUsed { drawn.format = .valueFiles }
+            return (.identityWasLost, drawn)
+        case (nil, nil): return (.created, Self.drawnIdentity(cluster, name))
+        }
+    }
+
+    /// Returns the recovered identity of the store's owner. If there is none, gives the store to `drawn` and returns nil.
+    private static func settleOwner(
+        of engine: LevelDBEngine, _ drawn: NodeIdentity, _ recoverIdentity: (NodeID, RecoveredState) -> NodeIdentity?
+    ) throws(DataDirectoryError) -> NodeIdentity? {
+        do throws(StoreOpenError) {
+            guard var recovered = recoverIdentity(try engine.readOwner(), engine.recovered) else {
+                try engine.transfer(to: drawn.node)
+                return nil
+            }
+            recovered.format = max(recovered.format, drawn.format)
+            return recovered
+        } catch { throw .store(error) }
     }
 
     /// Opens the store, and repairs it first if necessary. Opening may reveal further damage.

@@ -17,13 +17,8 @@ extension LevelDBEngine {
             try self.claim(database, owner: owner)
             return state
         }
-        guard ownerBody.readableBytes == 8, let found = ownerBody.getInteger(at: ownerBody.readerIndex, as: UInt64.self)
-        else { throw StoreOpenError.record("its node ID") }
-        if found != owner.rawValue, adopting {
-            try self.note(owner, in: database)
-        } else if found != owner.rawValue {
-            throw StoreOpenError.owner(found: NodeID(rawValue: found), expected: owner)
-        }
+        let found = try self.owner(in: ownerBody)
+        guard found == owner || adopting else { throw StoreOpenError.owner(found: found, expected: owner) }
         if let body = try self.body(.counts, database, "the key counts") {
             guard let counts = try? ObjectCounts(decoding: body) else { throw StoreOpenError.record("the key counts") }
             counters.set(counts)
@@ -60,6 +55,25 @@ extension LevelDBEngine {
         if database.bytesCutOff > 0 { state.gaps.mustCompareAll = true }
         try self.readDocuments(of: database, into: &state)
         return state
+    }
+
+    /// Reads the ID of the node that the store belongs to.
+    func readOwner() throws(StoreOpenError) -> NodeID {
+        guard let body = try? Self.body(.owner, self.database, "its node ID") else { throw .record("its node ID") }
+        return try Self.owner(in: body)
+    }
+
+    /// Gives the store to a new identity. The objects remain valid, and no dot can be issued twice because `owner` has
+    /// not issued any.
+    func transfer(to owner: NodeID) throws(StoreOpenError) {
+        do { try Self.note(owner, in: self.database) } catch { throw .store(StorageFailure("\(error)")) }
+    }
+
+    private static func owner(in body: ByteBuffer) throws(StoreOpenError) -> NodeID {
+        guard body.readableBytes == 8, let found = body.getInteger(at: body.readerIndex, as: UInt64.self) else {
+            throw .record("its node ID")
+        }
+        return NodeID(rawValue: found)
     }
 
     private static func readDocuments(of database: LevelDB, into state: inout RecoveredState) throws {

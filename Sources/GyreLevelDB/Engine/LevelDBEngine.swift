@@ -73,8 +73,8 @@ package final class LevelDBEngine: Sendable {
 
     /// Opens or creates the store of `owner` in the directory `path`.
     ///
-    /// With `adopting`, `owner` takes over the store of another node. The objects remain valid, and no dot can be
-    /// issued twice because `owner` is a new identity. With `maySalvage`, it throws if it meets any damage.
+    /// With `adopting`, it also opens the store of another node. The caller must then either use that node's identity
+    /// or call `transfer(to:)`. With `maySalvage`, it throws if it meets any damage.
     package init(
         path: String, owner: NodeID, adopting: Bool = false, maySalvage: Bool = false, options: LevelDBOptions
     ) throws(StoreOpenError) {

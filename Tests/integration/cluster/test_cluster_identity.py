@@ -271,3 +271,31 @@ def test_cluster_id_survives_the_loss_of(cluster, lost):
     assert identity in (nodes[1].data / "identity.json").read_text()
     nodes.start()
     assert [cluster_id(node) for node in nodes] == [identity] * 2
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_node_with_the_only_replica_recovers_its_identity(cluster, count):
+    nodes = cluster(count, partitions=16, replicas=1)
+    fill(nodes[0], "kept")
+    node = nodes[-1]
+    node.kill()
+    before = identity_file(node)
+    (node.data / "identity.json").unlink()
+    # A node that has a seed does not need --replicas.
+    node.start(replicas=1 if count == 1 else None)
+    assert identity_file(node) == before
+    nodes.wait_until_healthy()
+    assert count_keys(node, "kept") == 300
+    fill(node, "changed")
+    node.restart()
+    assert count_keys(nodes[0], "changed") == 300
+
+
+def test_a_store_without_an_identity_becomes_a_new_node_under_another_name(cluster):
+    (first,) = nodes = cluster(1, partitions=16)
+    first.stop()
+    second = nodes.add(start=False)
+    shutil.copytree(first.data / "store", second.data / "store")
+    second.start(seed=None)
+    assert identity_file(second)["node"] != identity_file(first)["node"]
+    second.restart()
