@@ -114,6 +114,7 @@ let package = Package(
         .target(name: "CAllocator", publicHeadersPath: "include"),
         .target(name: "CArguments", publicHeadersPath: "include"),
         .target(name: "COpenAPI", exclude: ["openapi.json"], publicHeadersPath: "include"),
+        .target(name: "CPriority", publicHeadersPath: "include"),
         .target(name: "CXXHash", publicHeadersPath: "include"),
         .systemLibrary(name: "CLevelDB", providers: [.apt(["libleveldb-dev", "libsnappy-dev"])]),
         // Lua as Redis has it, and two of its libraries.
@@ -228,8 +229,8 @@ let package = Package(
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreSimulator", "GyreBackup", "GyreSecurity",
                 "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis", "GyreS3",
-                "CArguments", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments, configuration, histogram,
-                lifecycle,
+                "CArguments", "CPriority", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments, configuration,
+                histogram, lifecycle,
                 logging,
                 coreMetrics, nioCore,
                 nioPosix,

@@ -20,7 +20,7 @@ extension ServeCommand {
     static func serve(_ options: ServerOptions, _ listeners: Listeners, _ level: Logger.Level) async throws {
         var options = options
         options.isOwnProcess = true
-        var log = Logger(label: "gyre", factory: StandardStreams.makeLogHandler)
+        var log = LogQueue.shared.start()
         log.logLevel = level
         log = log.live
         // Without this, the allocator returns unused memory to the system only while the process is active.
@@ -70,7 +70,7 @@ extension ServeCommand {
             signals.cancel()
             reload.cancel()
         }
-        StandardStreams.writeLine(
+        LogQueue.shared.announce(
             "ready name=\(options.name) node=\(server.node) listen=\(server.listen)"
                 + " http=\(http?.address.description ?? "-") resp=\(server.resp?.description ?? "-")")
         do {
@@ -100,6 +100,7 @@ extension ServeCommand {
     /// Replaces the process by a new run of the same command, because LevelDB cannot recover from a failed compaction.
     /// The process ID stays the same, so a supervisor notices nothing. Returns only if that fails.
     private static func restart() -> CommandFailure {
+        LogQueue.shared.flush()
         var signals = sigset_t()
         sigemptyset(&signals)
         pthread_sigmask(SIG_SETMASK, &signals, nil)

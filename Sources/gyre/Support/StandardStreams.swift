@@ -48,8 +48,13 @@ enum StandardStreams {
         for line in lines.split(separator: "\n", omittingEmptySubsequences: false) { self.writeLine(String(line)) }
     }
 
-    /// Writes a line to standard error.
+    /// Writes a line to standard error. In a node, the line is queued behind the log.
     static func writeError(_ line: String) {
+        if LogQueue.shared.isStarted { LogQueue.shared.append(line) } else { self.writeErrorDirectly(line) }
+    }
+
+    /// Writes a line to standard error, and blocks until that is done.
+    static func writeErrorDirectly(_ line: String) {
         self.writeErrorText((self.isErrorTerminal ? TerminalText.escaped(line) : line) + "\n")
     }
 

@@ -214,7 +214,7 @@ def test_the_logs_record_users_and_their_actions(node, tmp_path):
     assert "swapped" not in f"{lines} {ops('ACL', 'LOG')}"
     addresses = {line["address"] for line in lines if line.get("listener") in ("resp", "http", "gyre")}
     assert addresses and all(re.fullmatch(r"127\.0\.0\.1:\d+", address) for address in addresses), addresses
-    assert any("requested FLUSHALL" in line and "ops" in line for line in node.log().splitlines())
+    until(lambda: any("requested FLUSHALL" in line and "ops" in line for line in node.log().splitlines()), "the flush is logged")
 
 
 def test_only_the_owner_can_read_the_data_directory(node):

@@ -1,6 +1,7 @@
 """A log line names the node that it is about, and explains a likely mistake once."""
 
 import contextlib
+import os
 import re
 import socket
 
@@ -62,3 +63,37 @@ def test_a_seed_that_is_a_redis_or_http_port_is_named_as_such(cluster):
         until(lambda: is_reported("an HTTP"), "the log names the HTTP port")
     assert len(lines(stray, "appears to be")) == 2
     assert not lines(stray, "unsupportedFrameVersion")
+
+
+def test_a_blocked_log_blocks_neither_requests_nor_a_stop(cluster):
+    os.mkfifo(path := cluster.directory / "log")
+    pipe = os.open(path, os.O_RDWR | os.O_NONBLOCK)
+    cluster.cleanup.callback(os.close, pipe)
+
+    def block():
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                os.write(pipe, b"\n")
+
+    output = bytearray()
+
+    def has_logged(text):
+        with contextlib.suppress(BlockingIOError):
+            output.extend(os.read(pipe, 1 << 20))
+        return text in output
+
+    (node,) = cluster(1, partitions=16, wrapper=["sh", "-c", f'exec "$@" 2>{path}', "sh"])
+    block()
+    node.gyre("settings", "set", "slow=123ms")
+    assert node.client()("SET", "cart", "apples") == "OK"
+    until(lambda: has_logged(b"123ms"), "the delayed line is written")
+    block()
+    assert node.stop(seconds=60) == 0
+
+
+def test_an_unprivileged_node_does_not_log_about_thread_priorities(cluster):
+    unprivileged = ["setpriv", "--bounding-set=-sys_nice"] if os.geteuid() == 0 else []
+    # libdispatch writes to the system log by default.
+    (node,) = cluster(1, wrapper=["nice", *unprivileged], env={"LIBDISPATCH_LOG": "stderr"})
+    node.stop()
+    assert not lines(node, "thread priority")

@@ -1,0 +1,3 @@
+#pragma once
+
+// This module only replaces a function of the C library, and has nothing to declare.
