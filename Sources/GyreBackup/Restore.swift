@@ -16,7 +16,7 @@ package struct Restore: Sendable {
     private let destination: BackupDestination
     private let options: RestoreOptions
     private let meter: any BackupMeter
-    /// The backup, if it is already verified. `requireNoRemovals` sets this for its dry run.
+    /// The backup, if it is already verified. `dryRun(of:)` sets this.
     private var verified: StoredBackup?
 
     package init(
@@ -53,11 +53,7 @@ package struct Restore: Sendable {
             try self.requireMeant(backup, for: status)
         }
         var job = try self.job(backup, status)
-        if self.options.backup == nil, !self.options.isDry, !self.options.picksKeys, job.rule.target == .sameCluster,
-            let fuller = try backup.fuller()
-        {
-            try await self.requireNoRemovals(by: backup, besides: fuller)
-        }
+        if !self.options.isDry, !self.options.picksKeys { try await self.checkRemovals(of: job) }
         var report = RestoreReport(receipt: backup.receipt)
         var users = UserRestore(self.client, job.requests, backup.receipt, isDry: self.options.isDry)
         var isFinished = false
@@ -137,14 +133,40 @@ package struct Restore: Sendable {
             clockAhead: Int64(clamping: status.clock) - Int64(clamping: WallTime.current.milliseconds))
     }
 
+    /// Throws if the restore would delete keys that the user probably wants to keep.
+    private func checkRemovals(of job: RestoreJob) async throws {
+        if self.options.backup == nil, job.rule.target == .sameCluster, let fuller = try job.backup.fuller() {
+            try await self.requireNoRemovals(by: job.backup, besides: fuller)
+        } else if self.options.refusesMassDeletion {
+            try await self.requireNoMassDeletion(by: job.backup)
+        }
+    }
+
+    private func dryRun(of backup: StoredBackup) async throws -> RestoreReport {
+        var options = self.options
+        options.backup = backup.name
+        options.isDry = true
+        var trial = Restore(self.client, self.destination, options, self.meter)
+        trial.verified = backup
+        return try await trial.run()
+    }
+
+    /// Throws if the backup would delete most of the keys that earlier restores wrote, as it does after a flush of the
+    /// source. Only the target is examined, because the earlier backups may no longer exist.
+    private func requireNoMassDeletion(by backup: StoredBackup) async throws {
+        let report = try await self.dryRun(of: backup)
+        guard report.isMassDeletion else { return }
+        throw BackupError(
+            "nothing was restored, because backup \(backup.name) would delete \(countText(report.removed, "key")) "
+                + "and keep only \(report.all). If the keys were deleted from the source on purpose, run the command "
+                + "once without --refuse-mass-deletion."
+        )
+    }
+
     /// Throws if the newest backup would delete keys that an earlier restore recovered. This applies only if the user
     /// did not name a backup.
     private func requireNoRemovals(by newest: StoredBackup, besides fuller: BackupReceipt) async throws {
-        var options = self.options
-        (options.backup, options.isDry) = (newest.name, true)
-        var trial = Restore(self.client, self.destination, options, self.meter)
-        trial.verified = newest
-        let removed = try await trial.run().removed
+        let removed = try await self.dryRun(of: newest).removed
         guard removed > 0 else { return }
         throw BackupError(
             "nothing was restored, because the newest backup would delete \(countText(removed, "key")) that an "

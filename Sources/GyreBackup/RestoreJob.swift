@@ -15,6 +15,8 @@ package struct RestoreOptions: Sendable {
     package var replacesNewer = false
     /// Whether a restore of all keys restores users too.
     package var wantsUsers = true
+    /// Whether to refuse a restore that would delete more keys than it restores.
+    package var refusesMassDeletion = false
     /// Whether to only compare and count, without changing anything.
     package var isDry = false
 

@@ -37,6 +37,8 @@ package struct RestoreReport: Sendable {
 
     /// The number of keys of the backup that were processed, plus the keys that could not be removed.
     package var all: UInt64 { self.written + self.same + self.newer + self.expired + self.failures.keyCount }
+    /// Whether more keys were deleted than the backup has.
+    package var isMassDeletion: Bool { self.removed > self.all }
 
     enum Outcome {
         case written, same, expired

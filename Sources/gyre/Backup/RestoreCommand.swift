@@ -52,6 +52,13 @@ struct RestoreCommand: AsyncParsableCommand {
             """
     )
     var overwrite = false
+    @Flag(
+        help: """
+            Change nothing if the restore would delete more keys than the backup has. This protects a standby cluster \
+            from a flush of its source.
+            """
+    )
+    var refuseMassDeletion = false
     @Flag(help: "Do not restore users or the authentication mode.") var noUsers = false
     @Flag(help: "Report what would be restored, without changing anything.") var dryRun = false
     @OptionGroup var role: InstanceRoleFlag
@@ -91,6 +98,7 @@ struct RestoreCommand: AsyncParsableCommand {
         options.selection = KeySelection(bucket: self.bucket, keys: self.keys.map(\.bytes), prefixes: self.prefixes)
         options.into = self.into.map { ByteBuffer(string: $0) }
         options.replacesNewer = self.overwrite
+        options.refusesMassDeletion = self.refuseMassDeletion
         options.wantsUsers = !self.noUsers
         options.isDry = self.dryRun
         let meter = WorkMeter(isQuiet: self.cluster.json)
@@ -104,6 +112,11 @@ struct RestoreCommand: AsyncParsableCommand {
             throw partialFailure(error, after: Self.progress(of: partial))
         }
         meter.end()
+        if report.isMassDeletion, !self.dryRun {
+            meter.warn(
+                "the restore deleted \(countText(report.removed, "key")), which is more than the backup has. To undo "
+                    + "this, restore an earlier backup with --backup NAME. To prevent it, use --refuse-mass-deletion.")
+        }
         let text = RestoreText(report: report, into: self.into, isDry: self.dryRun)
         for line in self.cluster.json ? [text.json.line] : text.lines { StandardStreams.writeLine(line) }
         let failures = report.failures

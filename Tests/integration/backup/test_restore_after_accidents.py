@@ -333,3 +333,29 @@ def test_format_5_backup_with_ballots_is_read_and_restored(cluster):
     target = single(cluster)
     assert target.report("restore", cluster.directory / "format5")["written"] == 24
     assert target.call(("GET", "counter"), ("LLEN", "queue")) == ["5000", 2]
+
+
+def test_a_standby_can_refuse_to_follow_a_flush(cluster):
+    source, standby, store = single(cluster, "source"), single(cluster, "standby"), cluster.directory / "backups"
+    keys = named("key", 100)
+
+    def follow(*commands, code=0):
+        source.call(*commands)
+        source.report("backup", store)
+        return standby.run("restore", store, "--refuse-mass-deletion", code=code)
+
+    source.fill(keys)
+    follow()
+    follow(("DEL", *keys[60:]))
+    assert standby.missing(keys) == 40
+    good = listed(store)[-1]
+    assert "would delete 60 keys" in follow(("FLUSHALL",), ("SET", "later", "value"), code=74).stderr
+    assert standby.missing(keys) == 40 and absent(standby, ["later"]) == 1
+
+    # Without the option, the restore follows the flush, and says how to undo that.
+    assert "deleted 60 keys" in standby.run("restore", store).stderr
+    assert standby.missing(keys) == 100
+    follow(("SET", "last", "value"))
+    assert absent(standby, ["later", "last"]) == 0
+    standby.run("restore", store, "--backup", good)
+    assert standby.missing(keys) == 40
