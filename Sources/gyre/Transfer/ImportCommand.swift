@@ -21,7 +21,7 @@ struct ImportCommand: AsyncParsableCommand {
     @Argument(
         help: "File to read, or the URL of a Redis server: redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE].",
         completion: .file(), transform: HomePath.expanded) var source: String
-    @Flag(help: "Replace keys that already exist with a different value.") var overwrite = false
+    @Flag(help: "Replace keys and function libraries that already exist with a different value.") var overwrite = false
     @Flag(help: "Report what would be imported, without changing anything.") var dryRun = false
     @OptionGroup(title: "Redis servers and RDB files") var redis: RedisImportOptions
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions

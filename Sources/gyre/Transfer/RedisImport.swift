@@ -46,6 +46,7 @@ final class RedisImport {
     private let cluster: RedisDatabases
     private let server: SourceServer?
     private let copier: KeyCopier
+    private let libraries: LibraryCopier
     private let meter: WorkMeter
     private var replica: Replica?
     private var listener: Task<Void, Never>?
@@ -73,6 +74,7 @@ final class RedisImport {
         }
         self.copier = KeyCopier(
             self.cluster, scope: self.server?.scope ?? SourceScope(), skipsUnsupported: command.redis.skipUnsupported)
+        self.libraries = LibraryCopier(self.cluster, meter: meter, isDry: command.dryRun)
         self.copier.rule.hasVagueExpiries = self.server?.tellsExpiries == false
     }
 
@@ -102,7 +104,8 @@ final class RedisImport {
         // This request also throws if the server's data set or hash slots were replaced while it made the snapshot.
         let statusAfterSnapshot = try await self.server?.status()
         if self.command.redis.follow { self.server?.timeout = { nil } }
-        self.name(try await self.check(source))
+        let libraries = try await self.check(source)
+        try await self.libraries.copy(libraries, overwrites: self.command.overwrite)
         if self.server == nil, let file = source as? RDBFile { self.judge(file.origin) }
         self.copier.rule.overwrites = self.command.overwrite
         self.copier.rule.prunes = self.command.redis.prune && self.pruneObjection == nil
@@ -249,18 +252,6 @@ final class RedisImport {
         return libraries
     }
 
-    /// Warns that the Redis function libraries are not imported. Loading a library requires running its code, which a
-    /// node does only for Redis clients.
-    private func name(_ libraries: [ByteBuffer]) {
-        for code in libraries {
-            let title = String(decoding: code.readableBytesView.prefix(200).prefix { $0 >= 32 }, as: UTF8.self)
-            self.meter.warn(
-                "the function library '\(title)' is not imported; load it with FUNCTION LOAD, or copy it with "
-                    + "FUNCTION DUMP and FUNCTION RESTORE"
-            )
-        }
-    }
-
     private func pass(_ verb: String, _ source: any KeySource, writes: Bool) async throws -> ImportTally {
         try await self.copier.pass(over: source, writes: writes) { tally in
             self.meter.show { _ in "\(verb): \(tally.total) of \(max(tally.total, self.planned)) keys" }
@@ -273,7 +264,7 @@ final class RedisImport {
             server, replica: self.replica, copier: self.copier, meter: self.meter, copiedUpTo: copiedUpTo)
         try await follower.follow(timeout: self.command.redis.sourceTimeout.duration) { self.doubts }
         self.report.append(("followed", .integer(Int64(follower.copiedCount))))
-        self.name(try await server.libraries())
+        try await self.libraries.copy(try await server.libraries(), overwrites: false)
         return try await follower.finish { writes in
             try await self.pass(writes ? "copying the last changes" : "comparing", server, writes: writes)
         }
@@ -300,6 +291,10 @@ final class RedisImport {
 
     private func conclude(_ name: String, _ tally: ImportTally) throws {
         self.tell(name, tally)
+        if self.libraries.hasResults {
+            self.report.append(("libraries", self.libraries.json))
+            if !self.command.cluster.json { StandardStreams.writeLine("function libraries: \(self.libraries.summary)") }
+        }
         let options = self.command.redis
         for line in self.command.cluster.json ? [JSONText.object(self.report).line] : tally.lines() {
             StandardStreams.writeLine(line)

@@ -222,10 +222,9 @@ def test_features_of_newer_servers_are_imported_and_exported(gyre, ours, redis_s
     if has_functions := theirs.knows("FUNCTION"):
         theirs.do(["FUNCTION", "LOAD", LIBRARY])
     for way in ([], ["--scan"]):
-        assert ("name=lib' is not imported" in gyre("import", theirs.url, *way)) == has_functions
+        assert ("function libraries: 1" in gyre("import", theirs.url, *way)) == has_functions
     assert ours("XCLAIM", "s", "g", "d", 0, "1-1", "JUSTID") == [b"1-1"]
     if has_functions:
-        ours.do(["FUNCTION", "RESTORE", theirs("FUNCTION", "DUMP")])
         gyre("export", theirs.dump, "--overwrite")
         back = redis_server(loads=theirs.dump)
         assert paired(back("XINFO", "STREAM", "s"))[b"max-deleted-entry-id"] == b"2-1"
