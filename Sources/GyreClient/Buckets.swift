@@ -1,6 +1,6 @@
 import GyreBase
 package import GyreMessages
-import NIOCore
+package import NIOCore
 
 /// What a get returns when concurrent puts have left several values. The rule does not affect what is stored.
 public enum ConflictRule: String, Hashable, Sendable, CaseIterable {
@@ -160,6 +160,13 @@ extension GyreClient {
             used.formUnion(page.names)
             cursor = page.cursor
         } while cursor != nil
+        return try await self.buckets(including: used, timeout: timeout)
+    }
+
+    /// Returns the buckets in `used`, which contain keys, and those whose properties have ever been set.
+    package func buckets(
+        including used: Set<ByteBuffer>, timeout: Duration? = nil
+    ) async throws(GyreError) -> [(bucket: Bucket, hasKeys: Bool)] {
         guard case .buckets(let report) = try await self.call(.admin(.bucketList), timeout: timeout) else {
             throw Self.unexpectedResponse
         }

@@ -58,6 +58,8 @@ package struct UsageSummary: Sendable {
     /// Whether `keys`, `expiring` and `bytes` are exact: they cover all partitions, the responding owners of each
     /// partition agree, and no node has pooled buckets under `(others)`.
     package let isExact: Bool
+    /// Whether `buckets` names every bucket of which any member stores a key.
+    let namesAllBuckets: Bool
     /// The reasons why the figures may be incomplete or inexact, one sentence each.
     package let warnings: [String]
 
@@ -165,6 +167,7 @@ package struct UsageSummary: Sendable {
             }
             warnings += [one.silence].compactMap { $0 }
         }
+        self.namesAllBuckets = isComplete && rest.isEmpty && warnings.isEmpty
         self.warnings = warnings + doubts
         self.nodes = all.map { one in
             Node(

@@ -18,8 +18,9 @@ struct BucketCommand: AsyncParsableCommand {
             abstract: "List the buckets whose properties have been set.",
             discussion: """
                 Buckets are created implicitly, so a bucket can contain keys without appearing in this list. Use \
-                --all to include those buckets. --all scans every key in the cluster, and each page of the scan may \
-                take up to ten times --timeout.
+                --all to include those buckets. It uses the key counts of 'gyre usage'. If they are incomplete, for \
+                example because a node is down, it scans every key, and each page of the scan may take up to ten times \
+                --timeout.
                 """
         )
 
@@ -30,7 +31,9 @@ struct BucketCommand: AsyncParsableCommand {
             try await self.cluster.withClient { client in
                 let buckets: [(bucket: Bucket, hasKeys: Bool?)] =
                     self.all
-                    ? try await client.allBuckets().map { ($0.bucket, $0.hasKeys) }
+                    ? try await client.allBucketsByCounts(timeout: self.cluster.timeout.duration).map {
+                        ($0.bucket, $0.hasKeys)
+                    }
                     : try await client.buckets().map { ($0, nil) }
                 if self.cluster.json {
                     let documents = buckets.map { JSONText.object($0.bucket.fields(hasKeys: $0.hasKeys)) }
