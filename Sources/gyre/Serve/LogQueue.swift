@@ -32,6 +32,7 @@ final class LogQueue: Sendable {
     private static let bytesMax = 1 << 20
     /// How long `flush` waits for a log that cannot be written.
     private static let flushTimeout = DispatchTimeInterval.seconds(2)
+    private static let appendTimeout = DispatchTimeInterval.milliseconds(10)
 
     private let queue = DispatchQueue(label: "gyre.log")
     private let state = Mutex(State())
@@ -46,9 +47,11 @@ final class LogQueue: Sendable {
         return Self.makeLogger { self.append($0) }
     }
 
-    /// Queues a line, or drops it if the queue is full.
+    /// Queues a line, or drops it if the queue is full. Unless the log is already behind, it waits briefly for the
+    /// write, so that the last lines before a crash are not lost.
     func append(_ line: String) {
-        let mustSchedule = self.state.withLock { state in
+        let (mustSchedule, isBehind) = self.state.withLock { state in
+            let isBehind = state.bytes > 0
             if state.bytes + line.utf8.count <= Self.bytesMax {
                 state.lines.append(line)
                 state.bytes += line.utf8.count
@@ -56,16 +59,17 @@ final class LogQueue: Sendable {
                 state.droppedCount += 1
             }
             defer { state.isScheduled = true }
-            return !state.isScheduled
+            return (!state.isScheduled, isBehind)
         }
         if mustSchedule { self.queue.async { self.drain() } }
+        if !isBehind { self.flush(timeout: Self.appendTimeout) }
     }
 
-    /// Blocks until the queued lines are written, but not for longer than `flushTimeout`.
-    func flush() {
+    /// Blocks until the queued lines are written, but not for longer than `timeout`.
+    func flush(timeout: DispatchTimeInterval = LogQueue.flushTimeout) {
         let written = DispatchSemaphore(value: 0)
         self.queue.async { written.signal() }
-        _ = written.wait(timeout: .now() + Self.flushTimeout)
+        _ = written.wait(timeout: .now() + timeout)
     }
 
     /// Writes a line to standard output after the queued lines. It returns immediately, because both streams often go to
