@@ -41,7 +41,7 @@ package final class HTTPListener: Service, Sendable {
         let internalClient: GyreClient
         do throws(GyreError) {
             var options = ClientOptions()
-            options.name = "http listener"
+            options.name = GyreServer.internalClientName
             options.timeout = .seconds(5)
             options.connectTimeout = .seconds(5)
             client = try GyreClient(

@@ -6,6 +6,11 @@ import GyreRedis
 import GyreTLS
 import NIOCore
 
+extension GyreServer {
+    /// The name of the connections that a node opens to serve its HTTP interface. They are not listed as clients.
+    package static let internalClientName = "http listener"
+}
+
 /// Inquiries about connected clients and hot keys.
 extension NodeShell {
     func hotKeys(_ question: HotKeysQuestion) -> HotKeysQuestion.Answer {
@@ -33,6 +38,8 @@ extension NodeShell {
             switch caller {
             case .native(let connection):
                 guard let hello = connection.hello else { continue }
+                // A user must not be able to hide a connection by choosing this name.
+                if hello.name == GyreServer.internalClientName, connection.access.requester.user == nil { continue }
                 let (origin, idle) = (connection.origin, now.since(connection.last?.at ?? hello.at))
                 add(origin.listener, idle: idle) {
                     ClientConnection(

@@ -11,8 +11,7 @@ struct ClientsCommand: AsyncParsableCommand {
         discussion: """
             Prints one line for each open Gyre, Redis or HTTP connection. For each node, the most recently active \
             connections come first. The LAST column shows the last command. The list includes the connections of this \
-            command, but not replication connections between nodes. Connections named 'http listener' are internal: each \
-            node opens them to serve its HTTP interface.
+            command, but not the connections that nodes open themselves.
 
             With --json, 'missing' lists the nodes that did not respond. The exit code is 0 if any node responds. The \
             field 'left_out' counts the connections that exceed the limit of the list.

@@ -181,6 +181,8 @@ def test_clients_of_all_protocols_are_listed_while_they_are_connected(nodes):
 
     with nodes[1].client() as client, web(nodes[2]) as connection:
         client.pipeline([["CLIENT", "SETNAME", "worker"], ["LLEN", "queue"]])
+        # The status makes the HTTP listener connect to every node.
+        assert nodes[2].http("GET", "/v1/status").status == 200
         request(connection, "GET", "/ping", User_Agent="shop\t1.0")
         found = named(nodes[0], admin=True)
         worker, shop = found["n2", "redis", "worker"], found["n3", "http", "shop\t1.0"]
@@ -188,7 +190,7 @@ def test_clients_of_all_protocols_are_listed_while_they_are_connected(nodes):
         assert (shop["address"], shop["last_command"]) == (f"127.0.0.1:{connection.sock.getsockname()[1]}", "GET"), shop
         assert worker["user"] is None and not worker["encrypted"] and worker["idle_seconds"] <= worker["age_seconds"] < 60
         assert found["n1", "socket", "gyre"]["address"] is None
-        assert {name for _, protocol, name in found if protocol == "gyre"} <= {"gyre", "http listener"}, "links of nodes are no clients"
+        assert {name for _, protocol, name in found if protocol == "gyre"} <= {"gyre"}, "connections that nodes open are not clients"
         assert ("n3", "gyre", "gyre") in named(nodes[0])
         text = nodes[0].gyre("clients").stdout
         assert "shop\\u00091.0\n" in text and text.endswith(" 1 redis, 1 http\n"), text
