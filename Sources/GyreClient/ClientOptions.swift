@@ -33,6 +33,9 @@ public struct ClientOptions: Hashable, Sendable {
         /// The TLS configuration; nil for unencrypted connections.
         public var tls: TLSOptions?
     #endif
+    /// If set, the time limit for a login. The time that a call waits for the login then does not count toward its own
+    /// timeout.
+    package var loginTimeout: Duration?
     /// The maximum number of calls queued for one node. It is far more than a program intentionally makes at once.
     package var waitingMax = 1 << 18
     /// Whether a client without `clusterID` may adopt the ID of a cluster that has replaced its own.

@@ -83,6 +83,11 @@ package final class NodeConnection {
     /// Calls that are held back until the handshake reveals the node's version. An older node would close the
     /// connection if it received them.
     private var buffered: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
+    /// Whether calls wait for the login before their timeouts start.
+    private let hasLoginTimeout: Bool
+    private var loginWaiters: [() -> Void] = []
+    /// Why the connection ended while calls were waiting for the login.
+    private var loginFailure: CallFailure?
     private var channel: (any Channel)?
     private var outlet: (any Outlet)?
     private var decoder = FrameDecoder()
@@ -100,7 +105,9 @@ package final class NodeConnection {
     /// Whether the connection ended because one side rejected the other.
     private(set) var wasRefused = false
     /// Calls that wait for an answer.
-    package var callsInFlight: Int { self.calls.count - self.freePlaces.count + self.buffered.count }
+    package var callsInFlight: Int {
+        self.calls.count - self.freePlaces.count + self.buffered.count + self.loginWaiters.count
+    }
     /// Whether an operation may be sent now. Otherwise it waits in the `NodeLine`.
     var hasRoom: Bool {
         self.callsInFlight < Self.operationsMax && self.out.readableBytes < Self.waitingBytesMax
@@ -124,6 +131,7 @@ package final class NodeConnection {
         let encryption = address.socketPath == nil ? encryption : nil
         self.encryption = encryption
         self.login = address.socketPath == nil ? options.login : nil
+        self.hasLoginTimeout = self.login != nil && options.loginTimeout != nil
         loop.preconditionInEventLoop()
         let timeout = TimeAmount.nanoseconds(options.connectTimeout.span.nanoseconds)
         let bound = NIOLoopBound(self, eventLoop: loop)
@@ -155,7 +163,7 @@ package final class NodeConnection {
             if self.state == .opening { self.end(self.handshakeTimeoutReason) }
             guard self.state == .loggingIn else { return }
             // Checking a password is slow by design, so the login may take as long as an operation.
-            let rest = TimeAmount.nanoseconds(options.timeout.span.nanoseconds) - timeout
+            let rest = TimeAmount.nanoseconds((options.loginTimeout ?? options.timeout).span.nanoseconds) - timeout
             loop.assumeIsolated().scheduleTask(in: max(rest, .zero)) {
                 if self.state == .loggingIn { self.end(self.handshakeTimeoutReason) }
             }
@@ -168,11 +176,29 @@ package final class NodeConnection {
         return "\(self.address.place) did not complete the handshake in time"
     }
 
+    /// Whether a new call must use `waitForLogin` first.
+    var mustWaitForLogin: Bool { self.hasLoginTimeout && (self.state == .opening || self.state == .loggingIn) }
+
+    /// Calls `then` with the time that it has waited, once the connection is open or has ended.
+    func waitForLogin(_ then: @escaping (TimeAmount) -> Void) {
+        let start = NIODeadline.now()
+        self.loginWaiters.append { then(NIODeadline.now() - start) }
+    }
+
+    /// Like `send(_:deadline:completion:)`, but `timeout` starts after the login if that has its own timeout.
+    func send(_ request: ClientRequest, timeout: TimeSpan, completion: @escaping Completion) {
+        guard !self.mustWaitForLogin else {
+            return self.waitForLogin { _ in self.send(request, timeout: timeout, completion: completion) }
+        }
+        self.send(request, deadline: NIODeadline.now() + .nanoseconds(timeout.nanoseconds), completion: completion)
+    }
+
     /// Sends `request` once the handshake is complete. `completion` runs no later than `deadline`.
     package func send(_ request: ClientRequest, deadline: NIODeadline, completion: @escaping Completion) {
         self.loop.assertInEventLoop()
         guard self.state != .closed else {
-            return self.later(completion, .notSent(reason: "the connection to \(self.address.place) is closed"))
+            let closed = CallFailure.notSent(reason: "the connection to \(self.address.place) is closed")
+            return self.later(completion, self.loginFailure ?? closed)
         }
         guard self.callsInFlight < Self.callsMax, self.out.readableBytes < Self.waitingBytesMax else {
             return self.later(completion, .overloaded)
@@ -381,6 +407,9 @@ package final class NodeConnection {
         let buffered = self.buffered
         self.buffered = []
         for call in buffered { self.send(call.request, deadline: call.deadline, completion: call.completion) }
+        let waiters = self.loginWaiters
+        self.loginWaiters = []
+        for waiter in waiters { waiter() }
         self.flush()
     }
 
@@ -398,6 +427,9 @@ package final class NodeConnection {
         self.out = ByteBuffer()
         for call in self.buffered { self.later(call.completion, failure) }
         self.buffered = []
+        if !self.loginWaiters.isEmpty { self.loginFailure = failure }
+        for waiter in self.loginWaiters { self.loop.assumeIsolated().execute { waiter() } }
+        self.loginWaiters = []
         let waiting = self.calls.compactMap(\.completion)
         self.calls = []
         self.freePlaces = []

@@ -193,6 +193,12 @@ package final class RoutedClient {
     }
 
     private func send(_ operation: RoutedOperation, over connection: NodeConnection, of line: NodeLine) {
+        guard !connection.mustWaitForLogin else {
+            return connection.waitForLogin { delay in
+                operation.postpone(by: delay)
+                if operation.isOver { line.serveWaiting() } else { self.send(operation, over: connection, of: line) }
+            }
+        }
         let sentAt = NIODeadline.now()
         operation.begin(at: sentAt)
         var deadline = operation.deadline
@@ -406,9 +412,8 @@ package final class RoutedClient {
     private func askStatus(
         _ line: NodeLine, timeout: TimeSpan, completion: @escaping (Result<StatusReport, ClusterStatus.Silence>) -> Void
     ) {
-        let deadline = NIODeadline.now() + .nanoseconds(timeout.nanoseconds)
         let connection = line.connection()
-        connection.send(.admin(.status), deadline: deadline) { result in
+        connection.send(.admin(.status), timeout: timeout) { result in
             switch result {
             case .success(.status(let report)):
                 line.noteSuccess()

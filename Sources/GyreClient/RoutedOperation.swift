@@ -65,6 +65,11 @@ package final class RoutedOperation {
         self.deadline = min(self.deadline, now + self.timeout)
     }
 
+    /// Extends the deadline by the time that the operation has waited for a login.
+    func postpone(by delay: TimeAmount) {
+        if self.deadline < .distantFuture - delay { self.deadline = self.deadline + delay }
+    }
+
     func finish(_ result: Result<ClientResponse, GyreError>) {
         guard let completion = self.completion else { return }
         self.completion = nil

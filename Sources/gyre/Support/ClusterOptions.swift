@@ -20,6 +20,9 @@ struct ClusterOptions: ParsableArguments {
     @Flag(help: "Print the result or error as JSON.") var json = false
     @Option(help: "Request timeout, such as 500ms or 2s.") var timeout = TimeText(seconds: 1)
 
+    /// A busy node can need several seconds to verify a password, which is slow by design.
+    private static let loginTimeout = Duration.seconds(10)
+
     /// Runs `body` with a client of the cluster, and closes the client afterwards.
     ///
     /// A command stays with the cluster in which it began, so that a backup or an import never continues in another
@@ -32,6 +35,7 @@ struct ClusterOptions: ParsableArguments {
             let target = try self.target()
             (options.tls, options.login) = (target.tls, target.login)
             options.timeout = self.timeout.duration
+            options.loginTimeout = max(Self.loginTimeout, self.timeout.duration)
             options.connectTimeout = min(.seconds(1), self.timeout.duration)
             let client = try GyreClient(nodes: target.nodes, options: options)
             do { try await body(client) } catch {

@@ -382,7 +382,7 @@ def test_no_client_publishes_sentinel_events(node):
     assert "clients cannot publish" in str(ops.multi(["PUBLISH", "+slave", "x"]))
 
 
-def test_a_slow_login_may_take_until_the_timeout_of_the_command(node):
+def test_a_slow_login_does_not_count_toward_the_timeout_of_the_command(node):
     """Hashing a password on a busy machine can take longer than the client allows for connecting or for a health probe."""
 
     class SlowLogin(socketserver.BaseRequestHandler):
@@ -407,8 +407,8 @@ def test_a_slow_login_may_take_until_the_timeout_of_the_command(node):
         threading.Thread(target=proxy.serve_forever, daemon=True).start()
         try:
             words = "put", "k", "v", f"--node=127.0.0.1:{proxy.server_address[1]}", "--user=ops"
-            assert gyre(*words, "--timeout=500ms", env={"GYRE_SECRET": SECRET}, code=None).code != 0
-            gyre(*words, "--timeout=30s", env={"GYRE_SECRET": SECRET})
+            gyre(*words, "--timeout=2s", env={"GYRE_SECRET": SECRET})
+            assert "secret" in gyre(*words, "--timeout=2s", env={"GYRE_SECRET": "wrong"}, code=None).output
         finally:
             proxy.shutdown()
     assert node.gyre("get", "k", user="ops").stdout.strip() == "v"
