@@ -68,6 +68,8 @@ struct UserRestore {
         }
         let present = Set(known.flatMap(\.present).compactMap { try? UserName($0) })
         let removed = Set(known.flatMap(\.removed).compactMap { try? UserName($0) })
+        // If the cluster no longer knows the names of all removed users, any missing user may be one of them.
+        let hasForgottenUsers = known.contains { $0.hasForgottenUsers == true }
         for user in users {
             if let existing = report.users.first(where: { $0.name == user.name }) {
                 if user.isShown(as: existing) {
@@ -77,7 +79,7 @@ struct UserRestore {
                 }
             } else if user.rights.isRemoved {
                 continue
-            } else if removed.contains(user.name) {
+            } else if removed.contains(user.name) || hasForgottenUsers && !present.contains(user.name) {
                 self.outcome.removed.append(user.name)
             } else if !present.contains(user.name), try await self.add(user) {
                 self.outcome.added.append(user.name)

@@ -95,9 +95,12 @@ extension FormatVersion {
     /// A ring change can be canceled, and a dead node can be replaced without one. An older program could not read the
     /// stored ring during a change.
     package static let ringCancellation = Self(rawValue: 28)
+    /// Users and bucket properties have origins, so that removed ones can be forgotten. An older program could not read
+    /// these tables.
+    package static let recordOrigins = Self(rawValue: 29)
 
     /// The newest format that this program reads. It writes this format once all members can read it.
-    package static let newest = Self.ringCancellation
+    package static let newest = Self.recordOrigins
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -129,6 +132,7 @@ extension FormatVersion {
         Row(.openPromises, firstRelease: "0.23.0", diskUpgrade: .never),
         Row(.gaps, firstRelease: "0.24.0", diskUpgrade: .never),
         Row(.ringCancellation, firstRelease: "0.25.0", diskUpgrade: .automatic),
+        Row(.recordOrigins, firstRelease: "0.26.0", diskUpgrade: .onFirstUse),
     ]
 }
 

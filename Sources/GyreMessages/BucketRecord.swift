@@ -19,7 +19,7 @@ package struct BucketVersion: Hashable, Comparable, Sendable {
 
 /// The properties of one bucket, each with the version of its last change.
 ///
-/// Records are never removed, because an older one could then come back. A bucket without properties keeps an empty record.
+/// A bucket whose properties were reset keeps an empty record, because an older one could otherwise come back.
 package struct BucketRecord: Hashable, Sendable {
     package let name: BucketName
     package private(set) var properties: BucketProperties
@@ -45,6 +45,9 @@ package struct BucketRecord: Hashable, Sendable {
 
     /// The version of the latest change.
     package var version: BucketVersion { self.versions.reduce(self.versions[0]) { max($0, $1) } }
+
+    /// Whether all properties were reset.
+    package var isRemoved: Bool { self.properties.isEmpty }
 
     /// Whether the properties have different versions. Only such a record needs `FormatVersion.regionReplay`.
     package var hasPropertyVersions: Bool { self.versions.contains { $0 != self.versions[0] } }

@@ -2,7 +2,8 @@ package import GyreBase
 
 /// A named record that every node of the cluster stores, such as the properties of a bucket or a user.
 ///
-/// A record is never removed, because an older version could then come back.
+/// A removal leaves an empty record, because an older version could otherwise come back. `RecordBatch` decides when
+/// that record can be dropped.
 package protocol GossipedRecord: Hashable, Sendable {
     /// The key that identifies and orders the records of one table.
     associatedtype Name: Hashable, Comparable, Sendable
@@ -16,6 +17,10 @@ package protocol GossipedRecord: Hashable, Sendable {
     static var disorder: DecodeError { get }
 
     var name: Name { get }
+    /// Whether the record only marks a removal.
+    var isRemoved: Bool { get }
+    /// Whether a record of this name can ever be removed. Only such a record needs an origin.
+    var isRemovable: Bool { get }
 
     /// Merges two records with the same name. The merge must be commutative, associative and idempotent.
     func merged(with other: Self) -> Self
@@ -26,6 +31,8 @@ package protocol GossipedRecord: Hashable, Sendable {
 }
 
 extension GossipedRecord {
+    package var isRemovable: Bool { true }
+
     /// Appends the count and the records, which are sorted by name; refuses more than `countMax`.
     package static func encode(_ records: [Self], into buffer: inout ByteWriter) throws(DecodeError) {
         guard records.count <= Self.countMax else {
@@ -60,4 +67,15 @@ package enum GossipMessage<Record: GossipedRecord>: Hashable, Sendable {
     /// Records to merge. If `wantsRest` is true, they are the sender's whole table, and a receiver with a different
     /// table sends its table back.
     case records([Record], wantsRest: Bool)
+    /// Like `records`, for a table that has origins; since `FormatVersion.recordOrigins`.
+    case recordsWithOrigins(RecordBatch<Record>, wantsRest: Bool)
+
+    /// Creates the message in the oldest format that can represent `batch`.
+    package init(_ batch: RecordBatch<Record>, wantsRest: Bool) {
+        if batch.hasOrigins {
+            self = .recordsWithOrigins(batch, wantsRest: wantsRest)
+        } else {
+            self = .records(batch.records, wantsRest: wantsRest)
+        }
+    }
 }

@@ -127,8 +127,10 @@ package struct Node: ~Copyable {
         try options.validate()
         let ring = try Self.emptyRing(for: options)
         let shape = try MerkleShape(partitionCount: options.partitionCount)
-        let buckets = GossipedTable(try BucketTable(document: recovered.buckets))
-        let access = AccessState(try AccessTable(document: recovered.access, leastMode: options.leastAccess))
+        let series = OriginSeries(id: StableHash.xxh3(me.node.rawValue, now.wall.milliseconds, seed: authorSeed))
+        let buckets = GossipedTable(try BucketTable(document: recovered.buckets), series: series)
+        let users = try AccessTable(document: recovered.access, leastMode: options.leastAccess)
+        let access = AccessState(users, series: series)
         let strictness = try StrictnessState(
             document: recovered.strictness, cluster: clusterID, option: options.isRedisStrict)
         var ringChange = try RingChangeState(document: recovered.ring, ring: ring)

@@ -297,16 +297,18 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(cluster.accessHashes != hashes && cluster.accessHashes.count == 1)
     }
 
-    @Test func oneUserMoreThanTheLimitIsRefusedAndAKnownOneIsNot() throws {
+    @Test func onlyUsersThatExistCountTowardTheLimit() throws {
         let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1)
         let other = NodeID(rawValue: 9)
         let records = try (0..<AccessTable.usersMax).map { index in
-            AccessRecord.user(
-                .new(try UserName(String(10_000 + index)), .removed, as: Dot(node: other, counter: UInt64(index + 1))))
+            let dot = Dot(node: other, counter: UInt64(index + 1))
+            return AccessRecord.user(.new(try UserName(String(10_000 + index)), UserRights(isEnabled: true), as: dot))
         }
         cluster.deliver(0, .peer(other, .access(.records(records, wantsRest: false))))
         #expect(isBadRequest(try cluster.change(0, "new", .enable, isNew: true), "1024 users"))
-        guard case .access = try cluster.change(0, "10000", .enable, isNew: true) else { return #expect(Bool(false)) }
+        guard case .access = try cluster.change(0, "10000", .remove) else { return #expect(Bool(false)) }
+        guard case .access = try cluster.change(0, "new", .enable, isNew: true) else { return #expect(Bool(false)) }
+        #expect(isBadRequest(try cluster.change(0, "10000", .enable, isNew: true), "1024 users"))
     }
 
     @Test func changesBeyondWhatTheDiskCanTakeAreRefusedAsOverloaded() throws {

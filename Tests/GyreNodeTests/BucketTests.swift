@@ -180,15 +180,32 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(try cluster.set(0, .reads(.one)) == .failed(.notMember))
     }
 
-    @Test func oneBucketMoreThanTheLimitIsRefusedAndAKnownOneIsNot() throws {
+    @Test func onlyBucketsWithPropertiesCountTowardTheLimit() throws {
         let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1)
         let version = BucketVersion(counter: 1, node: NodeID(rawValue: 9))
+        var properties = BucketProperties()
+        properties.apply(.reads(.one))
         let records = try (0..<BucketTable.recordsMax).map { index in
-            BucketRecord(name: try bucketName(String(10_000 + index)), properties: BucketProperties(), version: version)
+            BucketRecord(name: try bucketName(String(10_000 + index)), properties: properties, version: version)
         }
         cluster.deliver(0, .peer(NodeID(rawValue: 9), .buckets(.records(records, wantsRest: false))))
         #expect(isBadRequest(try cluster.set(0, .reads(.one), bucket: "new"), "1024 buckets"))
-        guard case .buckets = try cluster.set(0, .reads(.one), bucket: "10000") else { return #expect(Bool(false)) }
+        guard case .buckets = try cluster.set(0, .reads(.standard), bucket: "10000") else {
+            return #expect(Bool(false))
+        }
+        guard case .buckets = try cluster.set(0, .reads(.one), bucket: "new") else { return #expect(Bool(false)) }
+        #expect(isBadRequest(try cluster.set(0, .reads(.one), bucket: "10000"), "1024 buckets"))
+    }
+
+    @Test func aBucketCannotBecomeStrictIfItsRecordWouldDisplaceAnother() throws {
+        let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1)
+        let records = try (10_000..<13_072).map {
+            StrictnessRecord(name: .bucket(try bucketName(String($0))), counter: 3)
+        }
+        cluster.deliver(0, .peer(NodeID(rawValue: 9), .strictness(.table(.records(records, wantsRest: false)))))
+        #expect(isBadRequest(try cluster.set(0, .siblings(.lastWriteWins), bucket: "new"), "3072 buckets"))
+        let response = try cluster.set(0, .siblings(.lastWriteWins), bucket: "10000")
+        guard case .buckets = response else { return #expect(Bool(false)) }
     }
 
     @Test func changesBeyondWhatTheDiskCanTakeAreRefusedAsOverloaded() throws {

@@ -52,6 +52,22 @@ import Testing
         #expect(flush.downgraded(to: .largeValues) == .region(.flush(tag: 1, table: 2, homes: old)))
     }
 
+    @Test func recordsWithOriginsHaveStableBytesAndAreNotSentToOlderNodes() throws {
+        let record: [UInt8] = [1, 1, 0x62, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0]
+        let origins: [UInt8] = [1, 5, 0, 0, 0, 0, 0, 0, 0, 7, 4, 6, 1, 0, 0, 0, 0, 0, 0, 0, 7, 1, 3, 1]
+        let payload = ByteBuffer(bytes: [3, 1] + record + origins)
+        guard case .peer(.buckets(.recordsWithOrigins(let batch, true))) = try self.decoded(.buckets, payload) else {
+            return #expect(Bool(false))
+        }
+        #expect(try batch.records == self.records(["b"]))
+        let message = PeerMessage.buckets(BucketMessage(batch, wantsRest: true))
+        var frame = ByteBuffer()
+        try FrameEncoder.encode(message, into: &frame)
+        #expect(frame.readableBytesView.suffix(payload.readableBytes).elementsEqual(payload.readableBytesView))
+        #expect(message.downgraded(to: .recordOrigins) == message)
+        #expect(message.downgraded(to: .ringCancellation) == nil)
+    }
+
     @Test func aTableAboveTheLimitIsNotSent() throws {
         let names = (0...BucketRecord.countMax).map { String(10_000 + $0) }
         var frame = ByteBuffer()
@@ -75,7 +91,9 @@ import Testing
         arguments: [
             ("a forged count of records", "0200ffffffff0f"),
             ("more records than bytes", "0200c81f"),
-            ("no record of that kind", "03"),
+            ("no record of that kind", "04"),
+            ("origins without an origin", "0300000000"),
+            ("ranges of origins that touch", "03000002" + "00000000000000070101" + "00000000000000070202" + "00"),
             ("a name without bytes", "020001000100000000000000010000"),
             ("node zero", "0200010161010000000000000000" + "00"),
             ("a home without a name", "020001016101000000000000000180" + "0000"),

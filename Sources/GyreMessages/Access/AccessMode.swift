@@ -82,6 +82,15 @@ extension AccessRecord: GossipedRecord {
         }
     }
 
+    package var isRemovable: Bool { self.name != .mode }
+
+    package var isRemoved: Bool {
+        switch self {
+        case .mode: false
+        case .user(let record): record.rights.isRemoved
+        }
+    }
+
     /// Merges two records that have the same name.
     package func merged(with other: AccessRecord) -> AccessRecord {
         switch (self, other) {

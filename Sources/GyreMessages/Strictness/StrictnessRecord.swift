@@ -81,6 +81,9 @@ extension StrictnessRecord: GossipedRecord {
     /// The error for records that are not sorted by name.
     package static let disorder = DecodeError.invalid(field: "strictness order")
 
+    /// Always false, because a bucket's counter must not start again.
+    package var isRemoved: Bool { false }
+
     /// The record with the larger counter.
     package func merged(with other: Self) -> Self { self.counter < other.counter ? other : self }
 

@@ -12,7 +12,7 @@ struct AccessState {
     var waiting: [WaitingAccess] = []
 
     /// Starts with the table that was read from the disk.
-    init(_ table: AccessTable) { self.spread = GossipedTable(table) }
+    init(_ table: AccessTable, series: OriginSeries) { self.spread = GossipedTable(table, series: series) }
 }
 
 /// An access change that waits for the members to adopt its format.
@@ -86,8 +86,8 @@ extension Node {
             return self.letAccessWait(request, target, for: change.format, until: deadline)
         }
         guard let record = self.record(of: change) else { return self.refuseAccess(target) }
-        self.access.spread.stage(record)
-        self.keepAccess(.change(target, record))
+        let batch = self.access.spread.stage(record)
+        self.keepAccess(.change(target, batch))
     }
 
     private mutating func refuseAccess(_ target: ReplyTarget) {
@@ -167,12 +167,12 @@ extension Node {
             throw UserChangeError(reason: isNew ? "user \(name) does not exist" : "user \(name) already exists")
         }
         let staged = self.access.spread.staged
-        if isNew, staged[name] == nil, staged.userCount >= AccessTable.usersMax {
+        if isNew, staged.userCount >= AccessTable.usersMax {
             throw UserChangeError(
-                reason:
-                    "the limit of \(AccessTable.usersMax) users, including removed users, has been reached; "
-                    + "reuse the name of a removed user"
-            )
+                reason: "the limit of \(AccessTable.usersMax) users has been reached; remove another user first")
+        }
+        if staged[name] == nil, let reason = self.objectionToNewName(in: staged.contents, of: "users") {
+            throw UserChangeError(reason: reason)
         }
         var takesAway = false
         for change in changes { if try rights.apply(change) { takesAway = true } }
@@ -211,29 +211,27 @@ extension Node {
     /// and is then acknowledged.
     mutating func onAccessKept(_ work: AccessWork) {
         self.access.spread.keepsInFlight -= 1
-        guard case .change(let target, let record) = work else { return }
+        guard case .change(let target, let change) = work, let record = change.records.first else { return }
         let before = self.access.spread.table
-        self.access.spread.table.merge(sorted: [record])
+        self.access.spread.table.merge(change)
         for node in self.peers.reachable where node != self.me {
-            self.send(node, .access(.records([record], wantsRest: false)))
+            self.send(node, .access(AccessMessage(change, wantsRest: false)))
         }
         if case .user(let user) = record { self.answerAccess(target, user.name) } else { self.answerAccess(target) }
         // Answer first: if a user has disabled itself, `reportAccess` closes the connection that awaits the answer.
-        self.reportAccess([record], since: before)
+        self.reportAccess(since: before)
     }
 
     /// Reports changes of the mode and of users to the operator and to the connections.
-    private mutating func reportAccess(_ records: [AccessRecord], since before: AccessTable) {
+    private mutating func reportAccess(since before: AccessTable) {
         let table = self.access.spread.table
         guard before.hash != table.hash else { return }
         if before.mode != table.mode {
             self.event(.accessMode(table.mode))
             self.checkAccessOfLinks()
         }
-        for case .user(let record) in records {
-            let rights = table.rights(of: record.name)
-            guard rights != before.rights(of: record.name) else { continue }
-            self.event(.user(record.name, isEnabled: rights?.isEnabled ?? false))
+        for name in table.changedUsers(since: before) {
+            self.event(.user(name, isEnabled: table.rights(of: name)?.isEnabled ?? false))
         }
     }
 
@@ -289,7 +287,7 @@ extension Node {
         let before = self.access.spread.table
         let (hasNews, answer) = self.access.spread.take(message, from: node, isOwner: self.isBaseOwner(node))
         if hasNews { self.keepAccess(.learned) }
-        if case .records(let records, _) = message { self.reportAccess(records, since: before) }
+        self.reportAccess(since: before)
         if let answer { self.say(node, .access(answer)) }
     }
 

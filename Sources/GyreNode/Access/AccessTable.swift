@@ -16,7 +16,7 @@ package struct AccessDocumentError: Error, Equatable, Sendable, CustomStringConv
 
 /// The cluster's access mode and its users, as known to one node.
 package struct AccessTable: Equatable, Sendable, GossipedRecords {
-    /// The maximum number of users, including removed ones.
+    /// The maximum number of users. Removed users do not count.
     package static let usersMax = 1_024
     /// Once the document exceeds this size, only changes that revoke rights are accepted.
     package static let documentBytesMax = 8 << 20
@@ -31,6 +31,8 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
 
     /// The records, sorted by name, at most `AccessRecord.countMax`.
     package var records: [AccessRecord] { self.known.records }
+    /// The records with their origins.
+    package var contents: RecordBatch<AccessRecord> { self.known.contents }
     /// The stable hash of all records. It is equal on nodes that have the same records, and differs after each change.
     package var hash: UInt64 { self.known.hash }
     /// The table's encoding on disk.
@@ -49,10 +51,14 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
         self.noteRights()
     }
 
-    /// Merges records that are sorted by name, and returns whether the table changed.
+    /// Merges permanent records that are sorted by name, and returns whether the table changed.
     @discardableResult
-    package mutating func merge(sorted news: [AccessRecord]) -> Bool {
-        guard self.known.merge(sorted: news) else { return false }
+    package mutating func merge(sorted news: [AccessRecord]) -> Bool { self.merge(RecordBatch(permanent: news)) }
+
+    /// Merges a batch, and returns whether the table changed.
+    @discardableResult
+    package mutating func merge(_ news: RecordBatch<AccessRecord>) -> Bool {
+        guard self.known.merge(news) else { return false }
         self.noteRights()
         return true
     }
@@ -89,11 +95,21 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
 
     /// The oldest format that can store all records, or nil if there are none.
     var format: FormatVersion? {
-        self.records.lazy.map { if case .user(let user) = $0 { user.format } else { FormatVersion.access } }.max()
+        if self.contents.hasOrigins { return .recordOrigins }
+        return self.records.lazy.map { if case .user(let user) = $0 { user.format } else { FormatVersion.access } }
+            .max()
     }
 
-    /// The number of users, including removed ones.
-    var userCount: Int { self.rights.count }
+    /// The number of users that have not been removed.
+    var userCount: Int { self.rights.values.count { !$0.isRemoved } }
+
+    /// The users that were added, changed or removed since the table was `before`, sorted by name.
+    package func changedUsers(since before: AccessTable) -> [UserName] {
+        let present = self.rights.keys.filter { self.rights(of: $0) != before.rights(of: $0) }
+        // A node that has missed a removal may learn of it only after the record is forgotten.
+        let forgotten = before.rights.keys.filter { self.rights[$0] == nil && before.rights(of: $0) != nil }
+        return (present + forgotten).sorted()
+    }
 
     /// The users that have not been removed, sorted by name.
     package var reports: [UserReport] {

@@ -17,7 +17,7 @@ package struct BucketDocumentError: Error, Equatable, Sendable, CustomStringConv
 
 /// The bucket properties that one node knows, as a map from bucket names to their latest records.
 package struct BucketTable: Equatable, Sendable, GossipedRecords {
-    /// Once the table has this many records, setting properties on another bucket is refused.
+    /// Once this many buckets have properties, setting properties on another bucket is refused.
     package static let recordsMax = 1_024
 
     private var known = RecordTable<BucketRecord>()
@@ -26,6 +26,10 @@ package struct BucketTable: Equatable, Sendable, GossipedRecords {
 
     /// The records, sorted by name, at most `BucketRecord.countMax`.
     package var records: [BucketRecord] { self.known.records }
+    /// The records with their origins.
+    package var contents: RecordBatch<BucketRecord> { self.known.contents }
+    /// The number of buckets that have properties.
+    var customCount: Int { self.properties.count }
     /// The stable hash of all records. It is equal on nodes that have the same records.
     package var hash: UInt64 { self.known.hash }
 
@@ -43,10 +47,14 @@ package struct BucketTable: Equatable, Sendable, GossipedRecords {
     /// The record of a bucket, even if it sets no properties.
     package subscript(_ name: BucketName) -> BucketRecord? { self.known[name] }
 
-    /// Merges records that are sorted by name, and returns whether the table changed.
+    /// Merges permanent records that are sorted by name, and returns whether the table changed.
     @discardableResult
-    package mutating func merge(sorted news: [BucketRecord]) -> Bool {
-        guard self.known.merge(sorted: news) else { return false }
+    package mutating func merge(sorted news: [BucketRecord]) -> Bool { self.merge(RecordBatch(permanent: news)) }
+
+    /// Merges a batch, and returns whether the table changed.
+    @discardableResult
+    package mutating func merge(_ news: RecordBatch<BucketRecord>) -> Bool {
+        guard self.known.merge(news) else { return false }
         self.noteProperties()
         return true
     }

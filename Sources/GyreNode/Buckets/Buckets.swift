@@ -57,13 +57,29 @@ extension Node {
         guard (1...BucketChange.countMax).contains(changes.count) else {
             return .badRequest("a request must set 1 to \(BucketChange.countMax) properties, not \(changes.count)")
         }
-        if self.buckets.staged[name] == nil, self.buckets.staged.records.count >= BucketTable.recordsMax {
-            return .badRequest("the limit of \(BucketTable.recordsMax) buckets with custom properties has been reached")
-        }
         for change in changes {
             if let reason = self.objection(to: change) { return .badRequest(reason) }
         }
-        return nil
+        return self.exceededLimit(by: changes, to: name).map { .badRequest($0) }
+    }
+
+    private func exceededLimit(by changes: [BucketChange], to name: BucketName) -> String? {
+        let staged = self.buckets.staged
+        let before = staged.properties(of: name.bytes)
+        var properties = before ?? BucketProperties()
+        for change in changes { properties.apply(change) }
+        guard !properties.isEmpty else { return nil }
+        if before == nil, staged.customCount >= BucketTable.recordsMax {
+            return "the limit of \(BucketTable.recordsMax) buckets with custom properties has been reached; "
+                + "reset the properties of another bucket first"
+        }
+        if properties.siblings == .lastWriteWins, before?.siblings != .lastWriteWins,
+            !self.strictness.hasRoom(for: name)
+        {
+            return "the limit of \(StrictnessState.bucketsMax) buckets that are or were strict has been reached; "
+                + "use conflicts=lww on one of those buckets instead"
+        }
+        return staged[name] == nil ? self.objectionToNewName(in: staged.contents, of: "buckets with properties") : nil
     }
 
     private func objection(to change: BucketChange) -> String? {
@@ -118,12 +134,14 @@ extension Node {
     }
 
     private mutating func keepChange(_ record: BucketRecord, _ target: ReplyTarget) {
-        self.buckets.stage(record)
-        self.keepBuckets(.change(target, record))
+        let change = self.buckets.stage(record)
+        self.keepBuckets(.change(target, change))
     }
 
     private mutating func keepBuckets(_ work: BucketWork) {
-        if self.buckets.staged.records.contains(where: \.hasPropertyVersions) {
+        if self.buckets.staged.contents.hasOrigins {
+            self.adopt(.recordOrigins)
+        } else if self.buckets.staged.records.contains(where: \.hasPropertyVersions) {
             self.adopt(.regionReplay)
         } else if self.buckets.staged.records.contains(where: { $0.properties.home != nil }) {
             self.adopt(.regions)
@@ -136,13 +154,13 @@ extension Node {
     /// and is then acknowledged.
     mutating func onBucketsKept(_ work: BucketWork) {
         self.buckets.keepsInFlight -= 1
-        guard case .change(let target, let record) = work else { return }
-        self.buckets.table.merge(sorted: [record])
+        guard case .change(let target, let change) = work else { return }
+        self.buckets.table.merge(change)
         for node in self.peers.reachable where node != self.me {
-            self.send(node, .buckets(.records([record], wantsRest: false)))
+            self.send(node, .buckets(BucketMessage(change, wantsRest: false)))
         }
         self.reviewStrictBuckets()
-        self.answer(target, .buckets(self.report([record])))
+        self.answer(target, .buckets(self.report(change.records)))
     }
 
     /// Handles a peer's gossip about buckets.

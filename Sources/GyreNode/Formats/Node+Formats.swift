@@ -48,6 +48,11 @@ extension Node {
         self.hasAdopted(format) || self.membership.mayLeadAdoption(of: format)
     }
 
+    /// Whether this node has adopted `format`, or the cluster allows it to do so now.
+    func mayAdopt(_ format: FormatVersion) -> Bool {
+        self.hasAdopted(format) || self.mayLeadAdoption(of: format) && self.knowsAllOwners
+    }
+
     /// Whether a record from another region may be stored. Storing it can make the local disk adopt a newer format.
     ///
     /// The other region sends a newer format only if it knows of no node with older software, but one may have just

@@ -9,14 +9,16 @@ protocol GossipedRecords: Sendable {
 
     /// The records, sorted by name.
     var records: [Record] { get }
+    /// The records with their origins.
+    var contents: RecordBatch<Record> { get }
     /// A hash that is equal on nodes that have the same records.
     var hash: UInt64 { get }
     /// The table's encoding on disk.
     var document: ByteBuffer { get }
 
-    /// Merges records that are sorted by name, and returns whether the table changed.
+    /// Merges a batch, and returns whether the table changed.
     @discardableResult
-    mutating func merge(sorted news: [Record]) -> Bool
+    mutating func merge(_ news: RecordBatch<Record>) -> Bool
 }
 
 /// Spreads a table to all nodes by gossip (docs/internals/strict-keys.md#bucket-properties). It decides what to store
@@ -40,9 +42,11 @@ struct GossipedTable<Table: GossipedRecords> {
     private var gossipAt = Instant.start
     /// For each ring owner, the hash of the table that it last reported having on disk.
     private var hashesKept: [NodeID: UInt64] = [:]
+    private var series: OriginSeries
 
     /// Starts with the table that was read from the disk.
-    init(_ table: Table) {
+    init(_ table: Table, series: OriginSeries) {
+        self.series = series
         self.table = table
         self.staged = table
     }
@@ -66,24 +70,33 @@ struct GossipedTable<Table: GossipedRecords> {
             self.hashesKept[node] = isOwner ? hash : nil
             return (false, hash == self.table.hash ? nil : self.everything(wantsRest: true))
         case .records(let records, let wantsRest):
-            self.table.merge(sorted: records)
-            let hasNews = self.staged.merge(sorted: records)
-            if hasNews { self.keepsInFlight += 1 }
-            guard wantsRest else { return (hasNews, nil) }
-            // If the tables are equal, answer with the hash. During a disk write there is no answer, so the peer asks
-            // again.
-            return (hasNews, self.table.records == records ? self.greeting : self.everything(wantsRest: false))
+            return self.take(RecordBatch(permanent: records), wantsRest: wantsRest)
+        case .recordsWithOrigins(let batch, let wantsRest): return self.take(batch, wantsRest: wantsRest)
         }
     }
 
-    /// Stages a client's change. The caller must store the staged table.
-    mutating func stage(_ record: Table.Record) {
-        self.staged.merge(sorted: [record])
+    private mutating func take(_ batch: RecordBatch<Table.Record>, wantsRest: Bool) -> (hasNews: Bool, answer: Message?)
+    {
+        self.table.merge(batch)
+        let hasNews = self.staged.merge(batch)
+        if hasNews { self.keepsInFlight += 1 }
+        guard wantsRest else { return (hasNews, nil) }
+        // If the tables are equal, answer with the hash. During a disk write there is no answer, so the peer asks
+        // again.
+        return (hasNews, self.table.contents == batch ? self.greeting : self.everything(wantsRest: false))
+    }
+
+    /// Stages a client's change. The caller must store the staged table, and then merge the result into `table` and
+    /// send it to the peers.
+    mutating func stage(_ record: Table.Record) -> RecordBatch<Table.Record> {
+        let change = self.staged.contents.change(to: record, series: &self.series)
+        self.staged.merge(change)
         self.keepsInFlight += 1
+        return change
     }
 
     /// A message with all records of the table.
-    func everything(wantsRest: Bool) -> Message { .records(self.table.records, wantsRest: wantsRest) }
+    func everything(wantsRest: Bool) -> Message { Message(self.table.contents, wantsRest: wantsRest) }
 
     /// The message that lets a peer compare its table with this one, or nil if there is nothing to send.
     ///
@@ -102,6 +115,23 @@ struct GossipedTable<Table: GossipedRecords> {
 }
 
 extension Node {
+    /// Returns the reason why `table` cannot take a record with a new name, or nil if it can. `subject` is the plural
+    /// name of its records.
+    ///
+    /// The format is adopted only when the table is stored, so a change that is refused leaves a rollback possible.
+    func objectionToNewName<Record>(in table: RecordBatch<Record>, of subject: String) -> String? {
+        guard table.assignsOrigins else { return nil }
+        guard table.forgotten.rangeCount < RecordBatch<Record>.rangesMax else {
+            return "the history of removed \(subject) is full; reuse a name, or restore a backup into a new cluster"
+        }
+        guard !self.mayAdopt(.recordOrigins) else { return nil }
+        let advice =
+            self.objectionOfHold(to: .recordOrigins)
+            ?? "a newer data format lifts this limit once all nodes in all regions are upgraded and running"
+        return "the limit of \(RecordBatch<Record>.permanentMax) \(subject), including removed ones, has been reached; "
+            + advice
+    }
+
     /// A random reachable peer.
     func randomPeer(_ random: inout SeededRandom) -> NodeID? {
         guard self.peers.reachable.count > 1 else { return nil }

@@ -4,70 +4,56 @@ package import NIOCore
 
 /// The gossiped records of one kind that a node knows, by name.
 ///
-/// Merging is commutative, associative and idempotent, so nodes that have received the same records have equal tables
-/// and equal hashes.
+/// Nodes that have exchanged their tables have equal tables and equal hashes.
 package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
-    /// The records, sorted by name, at most `Record.countMax`.
-    package private(set) var records: [Record] = []
-    /// The stable hash of all records. It is equal on nodes that have the same records.
-    package private(set) var hash: UInt64
-
     /// The first byte of the document, which is part of the disk format.
-    private static var documentVersion: UInt8 { 0x01 }
-
-    /// Creates an empty table.
-    package init() { self.hash = StableHash.xxh3(Self.document(of: [])) }
-
-    package subscript(_ name: Record.Name) -> Record? {
-        let index = self.index(of: name)
-        return index < self.records.count && self.records[index].name == name ? self.records[index] : nil
+    private enum DocumentVersion: UInt8 {
+        case records = 1
+        case recordsWithOrigins = 2
     }
 
-    /// Merges records that are sorted by name, and returns whether the table changed.
-    ///
-    /// Only concurrent changes on different nodes can produce more than `Record.countMax` records. The records whose
-    /// names sort first are then kept, so the result does not depend on the order of merges.
-    package mutating func merge(sorted news: [Record]) -> Bool {
-        var merged: [Record] = []
-        merged.reserveCapacity(self.records.count + news.count)
-        var mine = self.records[...]
-        for record in news {
-            while let next = mine.first, next.name < record.name { merged.append(mine.removeFirst()) }
-            if let known = mine.first, known.name == record.name {
-                merged.append(known.merged(with: record))
-                mine.removeFirst()
-            } else {
-                merged.append(record)
-            }
-        }
-        merged.append(contentsOf: mine)
-        if merged.count > Record.countMax { merged.removeLast(merged.count - Record.countMax) }
-        guard merged != self.records else { return false }
-        self.records = merged
+    /// The records with their origins.
+    package private(set) var contents = RecordBatch<Record>(permanent: [])
+    /// The stable hash of the contents. It is equal on nodes that have the same contents.
+    package private(set) var hash: UInt64
+
+    /// Creates an empty table.
+    package init() { self.hash = StableHash.xxh3(Self.document(of: RecordBatch(permanent: []))) }
+
+    /// The records, sorted by name, at most `Record.countMax`.
+    package var records: [Record] { self.contents.records }
+
+    package subscript(_ name: Record.Name) -> Record? { self.contents.index(of: name).map { self.records[$0] } }
+
+    /// Merges permanent records that are sorted by name, and returns whether the table changed.
+    package mutating func merge(sorted news: [Record]) -> Bool { self.merge(RecordBatch(permanent: news)) }
+
+    /// Merges a batch, and returns whether the table changed.
+    package mutating func merge(_ news: RecordBatch<Record>) -> Bool {
+        let merged = self.contents.merged(with: news)
+        guard merged != self.contents else { return false }
+        self.contents = merged
         self.hash = StableHash.xxh3(Self.document(of: merged))
         return true
     }
 
-    private func index(of name: Record.Name) -> Int {
-        var low = 0
-        var high = self.records.count
-        while low < high {
-            let middle = (low + high) / 2
-            if self.records[middle].name < name { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
-
     // MARK: - On disk
 
-    /// The table's encoding on disk: a version byte, followed by the records.
-    package var document: ByteBuffer { Self.document(of: self.records) }
+    /// The table's encoding on disk: a version byte, followed by the records and by their origins if there are any.
+    package var document: ByteBuffer { Self.document(of: self.contents) }
 
-    private static func document(of records: [Record]) -> ByteBuffer {
+    private static func document(of contents: RecordBatch<Record>) -> ByteBuffer {
         var buffer = ByteWriter()
-        buffer.writeInteger(Self.documentVersion)
-        do { try Record.encode(records, into: &buffer) } catch {
-            preconditionFailure("a table holds \(records.count) records, more than it may")
+        do {
+            if contents.hasOrigins {
+                buffer.writeInteger(DocumentVersion.recordsWithOrigins.rawValue)
+                try contents.encode(into: &buffer)
+            } else {
+                buffer.writeInteger(DocumentVersion.records.rawValue)
+                try Record.encode(contents.records, into: &buffer)
+            }
+        } catch {
+            preconditionFailure("a table holds \(contents.records.count) records, more than it may")
         }
         return buffer.finish()
     }
@@ -77,11 +63,15 @@ package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
         self.init()
         guard let document else { return }
         var rest = ByteReader(document)
-        guard try rest.readFixed(as: UInt8.self) == Self.documentVersion else {
+        guard let version = DocumentVersion(rawValue: try rest.readFixed(as: UInt8.self)) else {
             throw .invalid(field: "document version")
         }
-        let records = try Record.list(decoding: &rest)
+        let contents: RecordBatch<Record>
+        switch version {
+        case .records: contents = RecordBatch(permanent: try Record.list(decoding: &rest))
+        case .recordsWithOrigins: contents = try RecordBatch(decoding: &rest)
+        }
         try rest.requireEnd()
-        _ = self.merge(sorted: records)
+        _ = self.merge(contents)
     }
 }

@@ -80,6 +80,7 @@ extension Node {
             if progress.round != self.strictness.switchover.round?.id ?? 0 { self.sendStrictnessDigest(to: node) }
         case .table(.digest(let hash)):
             if hash != self.strictness.table.hash { self.sendStrictnessTable(to: node, wantsRest: true) }
+        case .table(.recordsWithOrigins): self.counters.malformedMessages += 1
         case .table(.records(let records, let wantsRest)):
             if self.strictness.merge(sorted: records) {
                 self.keepStrictness(replyingTo: .nobody)

@@ -16,6 +16,10 @@ package struct StrictnessDocumentError: Error, Equatable, Sendable, CustomString
 
 /// What a node knows about the `strict-redis` setting and about the buckets whose strict guarantee is in force.
 struct StrictnessState: ~Copyable {
+    /// The maximum number of buckets, other than Redis databases, that are or were strict. Their records are never
+    /// dropped, and `StrictnessRecord.countMax` must leave room for the buckets that are about to become strict.
+    static let bucketsMax = 3_072
+
     /// The records, which all members of the cluster replicate.
     private(set) var table = RecordTable<StrictnessRecord>()
     /// The cluster's stored setting if there is one, and otherwise this node's option.
@@ -57,6 +61,16 @@ struct StrictnessState: ~Copyable {
     /// The record of that name, with the counter 0 if it was never written.
     func record(_ name: StrictnessRecord.Name) -> StrictnessRecord {
         self.table[name] ?? StrictnessRecord(name: name, counter: 0)
+    }
+
+    /// Whether `bucket` has a record, or could get one without displacing another.
+    func hasRoom(for bucket: BucketName) -> Bool {
+        if BucketName.isRedisDatabase(bucket.bytes) || self.table[.bucket(bucket)] != nil { return true }
+        let count = self.table.records.count { record in
+            guard case .bucket(let name) = record.name else { return false }
+            return !BucketName.isRedisDatabase(name.bytes)
+        }
+        return count < Self.bucketsMax
     }
 
     /// Merges records that are sorted by name, and returns whether the table changed.

@@ -129,7 +129,7 @@ enum ExpiryWork {
 /// The storage requests for bucket properties.
 enum BucketWork {
     /// A client's change.
-    case change(ReplyTarget, BucketRecord)
+    case change(ReplyTarget, RecordBatch<BucketRecord>)
     /// Changes received from peers.
     case learned
 }
@@ -137,7 +137,7 @@ enum BucketWork {
 /// The storage requests for users and permissions.
 enum AccessWork {
     /// A client's change.
-    case change(ReplyTarget, AccessRecord)
+    case change(ReplyTarget, RecordBatch<AccessRecord>)
     /// Changes received from peers.
     case learned
 }

@@ -35,7 +35,8 @@ extension NodeShell {
         let users = self.userRecords
         let answer = KnownUsers.Answer(
             present: users.filter { !$0.rights.isRemoved }.map(\.name.description),
-            removed: users.filter(\.rights.isRemoved).map(\.name.description), hasMode: self.access.modeRecord != nil)
+            removed: users.filter(\.rights.isRemoved).map(\.name.description), hasMode: self.access.modeRecord != nil,
+            hasForgottenUsers: self.access.contents.hasForgottenNames)
         then(.success(answer))
     }
 }

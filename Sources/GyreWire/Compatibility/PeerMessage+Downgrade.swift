@@ -35,6 +35,10 @@ extension PeerMessage {
             return nil
         case .strictness where format < .ballots, .region where format < .regions: return nil
         case .region(let message): return message.downgraded(to: format).map(Self.region)
+        // An older node would return these records without their origins, and so restore them after they are forgotten.
+        case .buckets(.recordsWithOrigins) where format < .recordOrigins,
+            .access(.recordsWithOrigins) where format < .recordOrigins:
+            return nil
         case .buckets(.records(let records, let wantsRest)) where format < .regionReplay:
             return .buckets(.records(records.map(\.withoutPropertyVersions), wantsRest: wantsRest))
         case .forwarded(let tag, .failed(.readOnly(let home, _))) where format < .regionReplay:

@@ -1,0 +1,109 @@
+"""Removed users and reset bucket properties do not count toward their limits, and do not return."""
+
+import http.client
+import json
+import shutil
+
+import pytest
+from harness import is_error, until
+
+# The number of names that a table keeps forever, and also of the later removals that it remembers.
+LIMIT = 1024
+
+
+def add_and_remove_users(node, prefix, count):
+    client = node.client()
+    for number in range(count):
+        name = f"{prefix}{number}"
+        assert client.pipeline([["ACL", "SETUSER", name], ["ACL", "DELUSER", name]]) == ["OK", 1], name
+
+
+def set_and_reset_buckets(node, prefix, count):
+    connection = http.client.HTTPConnection(node.host, node.ports["http"])
+    for number in range(count):
+        for method, body in [("PUT", '{"props": {"w": "all"}}'), ("DELETE", None)]:
+            connection.request(method, f"/buckets/{prefix}{number}/props", body, {"Content-Type": "application/json"})
+            response = connection.getresponse()
+            assert (response.read(), response.status) == (b"", 204), number
+
+
+def names(node):
+    """The users, and the buckets that have properties."""
+    buckets = node.json("bucket", "list")["buckets"]
+    return node.client()("ACL", "USERS"), [bucket["bucket"] for bucket in buckets if bucket["own"]]
+
+
+def add(node, name):
+    assert node.client()("ACL", "SETUSER", name, "on") == "OK"
+    node.gyre("bucket", "set", name, "w=all")
+
+
+def remove(node, name):
+    assert node.client()("ACL", "DELUSER", name) == 1
+    assert node.http("DELETE", f"/buckets/{name}/props").status == 204
+
+
+def disk_format(node):
+    return json.loads((node.data / "identity.json").read_text())["format_version"]
+
+
+def test_new_names_are_accepted_after_many_removals(cluster):
+    (node,) = cluster(1, partitions=8, durability="none", hold_format="on")
+    add_and_remove_users(node, "user", LIMIT)
+    set_and_reset_buckets(node, "bucket", LIMIT)
+    refusal = node.client()("ACL", "SETUSER", "new")
+    assert is_error(refusal, "ERR") and "hold-format=off" in refusal
+    assert "hold-format=off" in node.gyre("bucket", "set", "new", "w=all", code=None).output
+    node.gyre("auth", "audit")
+    assert disk_format(node) == 28
+    node.gyre("settings", "set", "hold-format=off")
+    add(node, "new")
+    assert disk_format(node) == 29
+    node.restart()
+    until(lambda: node.is_healthy(1), "the node serves")
+    assert names(node) == (["new"], ["new"])
+
+
+@pytest.mark.long
+def test_forgotten_names_do_not_return(cluster):
+    first, second, absent = nodes = cluster(3, partitions=8, durability="none")
+    add(first, "early")
+    second.stop()
+    absent.stop()
+    add_and_remove_users(first, "user", LIMIT - 1)
+    set_and_reset_buckets(first, "bucket", LIMIT - 1)
+    assert "upgraded and running" in first.client()("ACL", "SETUSER", "kept")
+    second.start()
+    absent.start()
+    nodes.wait_until_healthy()
+    for name in ["again", "kept", "late"]:
+        add(first, name)
+    everything = ["again", "early", "kept", "late"]
+    until(lambda: names(absent) == names(first) == (everything, everything), "all nodes know the names")
+    backup = cluster.directory / "backup"
+    first.gyre("backup", backup, admin=True)
+    absent.stop()
+    second.stop()
+    shutil.copytree(second.data, cluster.directory / "copy")
+    for name in ["again", "early", "late"]:
+        remove(first, name)
+    add_and_remove_users(first, "later", LIMIT + 1)
+    set_and_reset_buckets(first, "later", LIMIT + 1)
+    first.restart()
+    second.start()
+    until(lambda: not is_error(first.client()("ACL", "SETUSER", "again", "on")), "the node serves")
+    expected = (["again", "kept"], ["kept"])
+    until(lambda: names(second) == expected, "the second node drops the removed names")
+
+    # An outdated node changes a removed user and bucket before it meets the others.
+    first.stop()
+    second.stop()
+    absent.start()
+    until(lambda: absent.client()("ACL", "SETUSER", "late", "~*", "+@all") == "OK", "the outdated node serves")
+    absent.gyre("bucket", "set", "late", "r=one")
+    first.start()
+    second.start(data=cluster.directory / "copy")
+    until(lambda: all(names(node) == expected for node in nodes), "all nodes drop the removed names")
+    nodes.wait_until_healthy()
+    first.gyre("restore", backup, "--overwrite", admin=True)
+    assert names(first)[0] == expected[0]
