@@ -72,6 +72,10 @@ tls-ca: /etc/gyre/certs/ca.pem
 #   sudo gyre user add ops --grant 'read,write,list,admin:*'
 auth: on
 
+# Whether the rules of ACL SETUSER allow no more than in Redis. With off, a new user may use all channels, and
+# "-@all +@read" also allows commands without keys, such as PUBLISH. Stored users keep their rights.
+exact-acl: on
+
 # Audit log file. It records logins, denied requests, and commands that change members, buckets or users.
 # audit: /var/lib/gyre/audit.log
 

@@ -102,6 +102,8 @@ spec:
             - { name: GYRE_RESP, value: "0.0.0.0:7402" }
             # Keeps the Redis databases strict when the cluster is scaled beyond three pods.
             - { name: GYRE_STRICT_REDIS, value: "on" }
+            # Makes the rules of ACL SETUSER allow no more than in Redis.
+            - { name: GYRE_EXACT_ACL, value: "on" }
             - { name: GYRE_ADVERTISE, value: "$(GYRE_NAME).gyre-nodes.$(NAMESPACE).svc:7400" }
             # These seeds are enough for a cluster of any size. The cluster forms when two of them are running or,
             # if GYRE_REPLICAS is 1, when the first one is running.

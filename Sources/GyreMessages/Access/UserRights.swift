@@ -111,7 +111,8 @@ package enum UserChange: Hashable, Sendable {
     case revoke(Grant)
     /// Removes the user with all its rights. It is no longer listed, and can be added again.
     case remove
-    /// Replaces the ACL rules. It fails unless the current rules equal `was`, so that a concurrent change is not lost.
+    /// Replaces the ACL rules. It fails unless the current rules equal `was` or the new ones, so that a concurrent
+    /// change is not lost.
     case setRules(UserRules, was: UserRules)
 
     /// The maximum number of changes in one request.
@@ -186,7 +187,7 @@ extension UserRights {
             guard rules.isSound else {
                 throw UserChangeError(reason: "the user has too many ACL rules, or a rule is too long")
             }
-            guard self.rules == was else {
+            guard self.rules == was || self.rules == rules else {
                 throw UserChangeError(reason: "the user's ACL rules were changed concurrently; try again")
             }
             self.rules = rules

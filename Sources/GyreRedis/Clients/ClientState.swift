@@ -42,6 +42,9 @@ package struct ClientState {
         self.cluster = cluster
     }
 
+    /// Whether the client is assumed to send administrative commands to every node.
+    package var isClusterClient: Bool { self.cluster.isOn }
+
     package var watchedKeyCount: Int { self.watch?.names.count ?? 0 }
 
     mutating func select(_ database: Int) { (self.database, self.bucket) = (database, Database.buckets[database]) }

@@ -19,13 +19,20 @@ package struct PasswordRules: Sendable {
         var isNew = true
         /// The password, if this command has added it.
         var password: ByteBuffer?
+        /// Whether this command adds the secret, even if the user already has it.
+        var isNamed = true
     }
 
     private let before: [StoredSecret]
+    /// Secrets that another node has just removed. Removing one of them again is not an error.
+    private let removedElsewhere: [StoredSecret]
     private var edits: [Edit] = []
     private var removesAll = false
 
-    init(for secrets: [StoredSecret]) { self.before = secrets }
+    init(for secrets: [StoredSecret], removedElsewhere: [StoredSecret]) {
+        self.before = secrets
+        self.removedElsewhere = removedElsewhere
+    }
 
     /// The passwords to be added.
     package var added: [ByteBuffer] {
@@ -38,8 +45,16 @@ package struct PasswordRules: Sendable {
     }
 
     /// The secrets against which each of `removed` must be verified.
-    package var candidates: [StoredSecret] {
-        self.before + self.edits.compactMap { if case .addHash(let secret) = $0 { secret } else { nil } }
+    package var candidates: [StoredSecret] { self.before + self.removedElsewhere + self.addedHashes }
+
+    /// The user's secrets that can stand for a password in `added`, if that password matches them.
+    package var reusable: [StoredSecret] {
+        let removedHashes = self.edits.compactMap { if case .removeHash(let secret) = $0 { secret } else { nil } }
+        return self.removesAll ? [] : self.before.filter { !removedHashes.contains($0) }
+    }
+
+    private var addedHashes: [StoredSecret] {
+        self.edits.compactMap { if case .addHash(let secret) = $0 { secret } else { nil } }
     }
 
     /// Implements `resetpass`.
@@ -58,7 +73,7 @@ package struct PasswordRules: Sendable {
         case UInt8(ascii: ">"): self.edits.append(.add(rest))
         default: self.edits.append(.remove(rest))
         }
-        let additions = self.added.count + self.candidates.count - self.before.count
+        let additions = self.added.count + self.addedHashes.count
         guard max(additions, self.edits.count - additions) <= UserRights.secretsMax else {
             throw RuleError("a user can have at most \(UserRights.secretsMax) passwords")
         }
@@ -75,35 +90,58 @@ package struct PasswordRules: Sendable {
         return .digest(ByteBuffer(bytes: bytes))
     }
 
-    /// Returns the changes to the user's secrets. `hashed` has a secret for each password in `added`. `matches` has the
-    /// candidates that each password in `removed` has matched.
+    /// Returns the changes to the user's secrets, and whether a third password replaces one that is not removed
+    /// explicitly. `hashed` has a secret for each password in `added`. `matches` has the candidates that each password
+    /// in `removed` has matched.
     ///
     /// Removals come first, so that a new password does not displace one that the user keeps.
-    func changes(_ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]]) throws(ReplyError) -> [UserChange] {
-        precondition(hashed.count == self.added.count, "every new password must be hashed")
+    package func changes(_ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]]) throws(ReplyError)
+        -> (changes: [UserChange], replacesOldest: Bool)
+    {
         let existing = self.removesAll ? [] : self.before
-        var credentials = existing.map { Credential(secret: $0, isNew: false) }
-        var hashed = hashed[...]
-        for edit in self.edits {
-            let count = credentials.count
-            switch edit {
-            case .add(let password): credentials.append(Credential(secret: hashed.removeFirst(), password: password))
-            case .addHash(let secret): credentials.append(Credential(secret: secret))
-            case .remove(let password):
-                credentials.removeAll { $0.password == password || matches[password, default: []].contains($0.secret) }
-                guard credentials.count < count else { throw RuleError(Self.missing).reply(naming: "'<(hidden)'") }
-            case .removeHash(let secret):
-                credentials.removeAll { $0.secret == secret }
-                guard credentials.count < count else {
-                    throw Self.missingHash(among: credentials).reply(naming: "'!(hidden)'")
-                }
-            }
+        var credentials = try self.edit(existing, hashed, matches)
+        let replacesOldest = credentials.count > UserRights.secretsMax
+        while credentials.count > UserRights.secretsMax {
+            credentials.remove(at: credentials.firstIndex { !$0.isNamed } ?? 0)
         }
         let kept = credentials.filter { !$0.isNew }.map(\.secret)
         var changes: [UserChange] = self.removesAll ? [.removeSecrets] : []
         changes += existing.filter { !kept.contains($0) }.map { .removeSecret($0) }
         changes += credentials.filter(\.isNew).map { .addSecret($0.secret) }
-        return changes
+        return (changes, replacesOldest)
+    }
+
+    private func edit(_ existing: [StoredSecret], _ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]])
+        throws(ReplyError) -> [Credential]
+    {
+        precondition(hashed.count == self.added.count, "every new password must be hashed")
+        var credentials = existing.map { Credential(secret: $0, isNew: false, isNamed: false) }
+        var hashed = hashed[...]
+        func add(_ secret: StoredSecret, password: ByteBuffer?) {
+            guard let index = credentials.firstIndex(where: { $0.secret == secret }) else {
+                return credentials.append(Credential(secret: secret, password: password))
+            }
+            credentials[index].isNamed = true
+        }
+        for edit in self.edits {
+            let count = credentials.count
+            switch edit {
+            case .add(let password): add(hashed.removeFirst(), password: password)
+            case .addHash(let secret): add(secret, password: nil)
+            case .remove(let password):
+                let matching = matches[password, default: []]
+                credentials.removeAll { $0.password == password || matching.contains($0.secret) }
+                guard credentials.count < count || matching.contains(where: self.removedElsewhere.contains) else {
+                    throw RuleError(Self.missing).reply(naming: "'<(hidden)'")
+                }
+            case .removeHash(let secret):
+                credentials.removeAll { $0.secret == secret }
+                guard credentials.count < count || self.removedElsewhere.contains(secret) else {
+                    throw Self.missingHash(among: credentials).reply(naming: "'!(hidden)'")
+                }
+            }
+        }
+        return credentials
     }
 
     private static let missing = "The password you are trying to remove from the user does not exist"

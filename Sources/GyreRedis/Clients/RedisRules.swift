@@ -7,7 +7,7 @@ package import NIOCore
 ///
 /// Anything that the modifiers do not mention stays unchanged, including the user's databases. A user without any
 /// database gets all of them. Rights that grants can express are stored only as grants, which every version
-/// understands.
+/// understands. Grants also allow commands without keys, so *exact* rules name every allowed command as well.
 package struct RedisRules {
     /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is treated as a typing error.
     private static let absent = """
@@ -25,6 +25,8 @@ package struct RedisRules {
     private var allowsAllDatabases = false
     private var isEnabled: Bool?
     private let before: UserRights
+    /// Whether the rules must allow no more than in Redis.
+    private let isExact: Bool
     private var rules: UserRules
     /// The permissions that the user has on at least one database, after the modifiers so far.
     private var permissions: Permissions
@@ -35,10 +37,14 @@ package struct RedisRules {
     /// commands or the user had no grants.
     private var fromNothing: [String]?
 
-    /// Parses the modifiers in order. `rights` is nil for a new user.
-    package init(_ words: [ByteBuffer], for rights: UserRights?) throws(ReplyError) {
+    /// Parses the modifiers in order. `rights` is nil for a new user. `removedElsewhere` are secrets that another
+    /// node has just removed, possibly for the same command.
+    package init(
+        _ words: [ByteBuffer], for rights: UserRights?, isExact: Bool = false, removedElsewhere: [StoredSecret] = []
+    ) throws(ReplyError) {
+        self.isExact = isExact
         self.before = rights ?? UserRights(isEnabled: false)
-        self.passwords = PasswordRules(for: self.before.secrets)
+        self.passwords = PasswordRules(for: self.before.secrets, removedElsewhere: removedElsewhere)
         (self.rules, self.permissions) = (self.before.rules, self.before.onDatabases)
         self.fromNothing = self.before.grants.isEmpty ? ["-@all"] : nil
         guard words.count <= Self.wordsMax else {
@@ -46,6 +52,7 @@ package struct RedisRules {
         }
         // As in Redis, a new user is disabled until a modifier enables it.
         if rights == nil { self.isEnabled = false }
+        if isExact, rights == nil || words.contains(where: Self.allowsCommands) { self.denyEverythingIfBlank() }
         for (index, word) in words.enumerated() {
             do throws(RuleError) {
                 try self.read(word)
@@ -62,6 +69,17 @@ package struct RedisRules {
             // In Redis, a user without a key pattern may not access any key.
             self.rules.keys = []
         }
+    }
+
+    private static func allowsCommands(_ word: ByteBuffer) -> Bool {
+        word.readableBytesView.first == UInt8(ascii: "+") || Keyword(word) == "ALLCOMMANDS"
+    }
+
+    /// Gives a user that has never had access to Redis the rules of a new user in Redis.
+    private mutating func denyEverythingIfBlank() {
+        guard self.before.databases.isEmpty, self.rules.commands.isEmpty else { return }
+        self.rules.commands = ["-@all"]
+        self.rules.channels = self.rules.channels ?? []
     }
 
     private func checkLimits() throws(RuleError) {
@@ -82,7 +100,7 @@ package struct RedisRules {
         case "off": self.isEnabled = false
         case "reset":
             for word in ["off", "resetpass", "resetkeys", "-@all"] { try self.read(ByteBuffer(string: word)) }
-            self.rules.channels = nil
+            self.rules.channels = self.isExact ? [] : nil
         case "resetpass": self.passwords.removeAll()
         case "alldbs": self.allowsAllDatabases = true
         case "allkeys": try self.add(.init(Self.star))
@@ -147,6 +165,7 @@ package struct RedisRules {
         let (allows, name) = (rule.first == "+", rule.dropFirst())
         let plain: [Substring: Permissions] = ["@all": Self.data, "@read": [.read, .list], "@write": .write]
         if let permissions = plain[name] {
+            if self.isExact { return self.readExactly(rule, for: permissions) }
             if allows { self.grant(permissions) } else { self.revoke(permissions) }
             if name == "@all" { (self.rules.commands, self.fromNothing) = ([], allows ? nil : []) }
             guard self.rules.commands.isEmpty else { return self.append(rule) }
@@ -165,7 +184,27 @@ package struct RedisRules {
         guard isKnown, name.last != "|", name.count(where: { $0 == "|" }) <= 1 else { throw Self.unknownCommand }
         if allows { self.makeRoom(for: commands) }
         // A rule that allows a command is needed only if some command is denied.
-        if !allows || !self.rules.commands.isEmpty { self.append(rule) }
+        if !allows || !self.rules.commands.isEmpty { self.appendWithCorrections(rule) }
+    }
+
+    /// Reads a rule for `@all`, `@read` or `@write`, and stores it as a rule in addition to the grants.
+    private mutating func readExactly(_ rule: String, for permissions: Permissions) {
+        let allows = rule.first == "+"
+        let hadAllPermissions = self.permissions == Self.data
+        if allows { self.grant(permissions) } else { self.revoke(permissions) }
+        guard rule.dropFirst() != "@all" else {
+            self.rules.commands = allows ? [] : [rule]
+            return
+        }
+        // Without this rule, the remaining grants would be shown as `-@all` followed by a category.
+        if !allows, hadAllPermissions, !self.rules.startsFromAllOrNothing { self.rules.commands.insert("+@all", at: 0) }
+        if !allows || !self.rules.commands.isEmpty { self.appendWithCorrections(rule) }
+    }
+
+    /// Appends a rule. If it must be exact, also denies the commands that Redis would deny after this rule.
+    private mutating func appendWithCorrections(_ rule: String) {
+        let corrections = self.isExact ? RedisCategories.corrections(to: rule, after: self.rules.commands) : []
+        for rule in [rule] + corrections { self.append(rule) }
     }
 
     /// Grants the permissions that `commands` need, and denies the other commands that these grants would allow.
@@ -176,7 +215,7 @@ package struct RedisRules {
         if needed.isEmpty, self.permissions.isEmpty, needsAny { needed = .read }
         needed.subtract(self.permissions)
         // If the user started with no rights, only the commands that are named are allowed.
-        if let words = self.fromNothing, self.rules.commands.first != "-@all" {
+        if let words = self.fromNothing, !self.isExact, self.rules.commands.first != "-@all" {
             self.rules.commands = words + self.rules.commands
         }
         guard !needed.isEmpty else { return }
@@ -213,7 +252,7 @@ package struct RedisRules {
     package func changes(_ stored: [StoredSecret], matches: [ByteBuffer: [StoredSecret]] = [:]) throws(ReplyError)
         -> [UserChange]
     {
-        var changes = try self.passwords.changes(stored, matches)
+        var changes = try self.passwords.changes(stored, matches).changes
         if !self.revoked.isEmpty { changes += Database.scopes.map { .revoke(Grant(self.revoked, on: $0)) } }
         let permitted = Database.buckets.filter { !self.before.permissions(on: $0).isDisjoint(with: Self.data) }
         if self.allowsAllDatabases { try self.checkEqualPermissions(on: permitted) }
@@ -226,6 +265,33 @@ package struct RedisRules {
         if self.rules != self.before.rules { changes.append(.setRules(self.rules, was: self.before.rules)) }
         if let isEnabled = self.isEnabled { changes.append(isEnabled ? .enable : .disable) }
         return changes
+    }
+
+    /// Whether the result allows a channel or a command that the result of `other` denies.
+    package func allowsMore(than other: RedisRules) -> Bool {
+        guard !self.permissions.isEmpty else { return false }
+        if self.rules.channels == nil, other.rules.channels != nil { return true }
+        let mine = CommandRules(self.rules.commands)
+        let theirs = CommandRules(other.rules.commands)
+        return (CommandTable.all.map(\.name) + CommandTable.subcommands).contains { name in
+            let categories = CommandTable.categories(of: name)
+            let isGranted =
+                (self.permissions.contains(.read) || !categories.contains("read"))
+                && (self.permissions.contains(.write) || !categories.contains("write"))
+            return isGranted && mine.allows(name) && !theirs.allows(name)
+        }
+    }
+
+    /// Whether `ACL LIST` shows `-@all` for a user that may still run commands without keys.
+    ///
+    /// A user without rules counts only if its permissions are those that `+@read` or `+@write` gives. Other users were
+    /// made by `gyre user`, where a grant is documented to allow those commands.
+    package static func exceedsRules(_ user: UserReport) -> Bool {
+        guard let rights = UserRights(isEnabled: true, secrets: [], grants: user.grants) else { return false }
+        let permissions = rights.onDatabases
+        guard !permissions.isEmpty, permissions != Self.data, !user.rules.startsFromAllOrNothing else { return false }
+        guard user.rules.isEmpty else { return true }
+        return user.grants.first?.scope != .all && (permissions == [.read, .list] || permissions == .write)
     }
 
     /// Throws if the user's permissions differ between its databases, because `alldbs` would then be ambiguous.
@@ -245,13 +311,18 @@ package struct RedisRules {
         var commands = permissions == Self.data ? ["+@all"] : ["-@all"]
         if permissions != Self.data, permissions.contains(.read) { commands.append("+@read") }
         if permissions != Self.data, permissions.contains(.write) { commands.append("+@write") }
-        commands = rules.commands.first == "-@all" ? rules.commands : commands + rules.commands
+        commands = rules.startsFromAllOrNothing ? rules.commands : commands + rules.commands
         return (
             permissions.isEmpty && rules.keys == nil ? "" : rules.keyWords.joined(separator: " "),
             rights.databases.isEmpty && rules.channels == nil ? "" : rules.channelWords.joined(separator: " "),
             commands.joined(separator: " ")
         )
     }
+}
+
+extension UserRules {
+    /// Whether the command rules are complete by themselves, so that they need not be shown together with the grants.
+    fileprivate var startsFromAllOrNothing: Bool { self.commands.first == "-@all" || self.commands.first == "+@all" }
 }
 
 extension UserRights {

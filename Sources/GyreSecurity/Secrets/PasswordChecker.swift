@@ -101,12 +101,12 @@ package final class PasswordChecker: Sendable {
     }
 
     /// Hashes a new secret for storage. Passwords are hashed on the checker's threads.
-    package func store(_ secret: String) async throws(SecretError) -> StoredSecret {
+    package func store(_ secret: String, salt: ByteBuffer? = nil) async throws(SecretError) -> StoredSecret {
         if SecretText.isGenerated(secret.utf8) { return try StoredSecret(hashing: secret) }
         let result: Result<StoredSecret, SecretError> = await withCheckedContinuation { continuation in
             let isQueued = self.state.withLock { state in
                 self.enqueue(&state) {
-                    let result = Result { () throws(SecretError) in try StoredSecret(hashing: secret) }
+                    let result = Result { () throws(SecretError) in try StoredSecret(hashing: secret, salt: salt) }
                     continuation.resume(returning: result)
                 }
             }

@@ -36,21 +36,29 @@ package enum SecretLimits {
 extension StoredSecret {
     /// Hashes a secret for storage. This is fast for a generated secret but slow for a password, so do not call it on
     /// an event loop. `PasswordChecker.store` runs it on another thread.
-    package init(hashing secret: String) throws(SecretError) {
+    ///
+    /// Without a `salt`, a password gets a random one.
+    package init(hashing secret: String, salt: ByteBuffer? = nil) throws(SecretError) {
         let bytes = Array(secret.utf8)
         guard (1...SecretLimits.passwordBytesMax).contains(bytes.count) else { throw .length(bytes.count) }
         guard !SecretText.isGenerated(bytes) else {
             self = .digest(ByteBuffer(bytes: SHA256.hash(data: bytes)))
             return
         }
-        var random = SystemRandomNumberGenerator()
-        let salt = ByteBuffer(bytes: (0..<Self.saltBytes).map { _ in UInt8.random(in: 0...255, using: &random) })
+        let salt = salt ?? ByteBuffer(bytes: (0..<Self.saltBytes).map { _ in UInt8.random(in: 0...255) })
         let costs = (SecretLimits.logCost, SecretLimits.blockSize, SecretLimits.parallelism)
         guard let hash = Self.scrypt(bytes, salt, costs.0, costs.1, costs.2) else {
             preconditionFailure("the costs are within the limits")
         }
         self = .password(
             logCost: costs.0, blockSize: costs.1, parallelism: costs.2, salt: salt, hash: ByteBuffer(bytes: hash))
+    }
+
+    /// Returns a salt that is unique to one user of one cluster, whose ID is random. Nodes that hash the same password
+    /// concurrently then store the same secret.
+    package static func salt(for user: UserName, inCluster id: UInt64) -> ByteBuffer {
+        let input = Array("gyre salt \(id) ".utf8) + Array(buffer: user.bytes)
+        return ByteBuffer(bytes: Array(SHA256.hash(data: input)).prefix(Self.saltBytes))
     }
 
     /// Whether this is a password hash, which is slow to check.

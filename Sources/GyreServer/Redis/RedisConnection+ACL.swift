@@ -3,7 +3,9 @@ import GyreMessages
 import GyreNode
 import GyreRedis
 import GyreSecurity
+import Logging
 import NIOCore
+import Synchronization
 
 /// The `ACL` command, which shows and changes users.
 extension RedisConnection {
@@ -125,23 +127,52 @@ extension RedisConnection {
 
     // MARK: - Changing users
 
+    /// The passwords of one `ACL SETUSER` after hashing. See `PasswordRules.changes`.
+    private struct HashedPasswords: Sendable {
+        let stored: [StoredSecret]
+        let matches: [ByteBuffer: [StoredSecret]]
+    }
+
+    /// How often `ACL SETUSER` is applied if other nodes keep changing the user.
+    private static let attemptsMax = 4
+
+    /// What other nodes have just removed from a user, if this client sends its commands to every node.
+    private func removalElsewhere(of name: UserName) -> RecentRemovals.Removal {
+        guard self.client.state.isClusterClient else { return RecentRemovals.Removal() }
+        return self.shell.accessSnapshot.recentRemovals.withLock { $0.removal(of: name, at: self.shell.now.instant) }
+    }
+
+    /// Records that this node has run a command on a user, so that another one is not taken for the same command.
+    private func noteCommand(on name: UserName) {
+        self.shell.accessSnapshot.recentRemovals.withLock { removals in
+            removals.advance(to: self.shell.accessTable, at: self.shell.now.instant)
+            removals.forget(name)
+        }
+    }
+
+    private func rules(_ words: [ByteBuffer], of name: UserName, isExact: Bool) throws(ReplyError) -> RedisRules {
+        try RedisRules(
+            words, for: self.shell.access.rights(of: name), isExact: isExact,
+            removedElsewhere: self.removalElsewhere(of: name).secrets)
+    }
+
     private func setUser(_ words: [ByteBuffer], _ done: @escaping (Reply) -> Void) throws(ReplyError) {
         try self.needAdministrator("acl setuser")
         let name: UserName
         do throws(UserNameError) { name = try UserName(words[1]) } catch { throw ReplyError("ERR \(error)") }
         let words = Array(words.dropFirst(2))
-        let passwords = try RedisRules(words, for: self.shell.access.rights(of: name)).passwords
-        let bound = NIOLoopBound((connection: self, done: done), eventLoop: self.shell.loop)
         let (loop, board) = (self.shell.loop, self.shell.accessSnapshot)
+        let passwords = try self.rules(words, of: name, isExact: board.hasExactRules).passwords
+        let salt = self.shell.node.clusterID.map { StoredSecret.salt(for: name, inCluster: $0.rawValue) }
+        let bound = NIOLoopBound((connection: self, done: done), eventLoop: loop)
         Task {
             do throws(SecretError) {
-                let stored = try await board.store(passwords.added)
-                let matches = try await board.match(passwords.removed, passwords.candidates)
+                let hashed = HashedPasswords(
+                    stored: try await board.store(passwords.added, salt: salt, existing: passwords.reusable),
+                    matches: try await board.match(passwords.removed, passwords.candidates))
                 loop.execute {
                     let (connection, done) = bound.value
-                    do throws(ReplyError) { try connection.set(name, words, stored, matches, done) } catch {
-                        done(.error(error.text))
-                    }
+                    connection.set(name, words, hashed, done)
                 }
             } catch {
                 let reply = Reply.error("ERR \(error)")
@@ -153,28 +184,72 @@ extension RedisConnection {
     /// Applies `ACL SETUSER` once its passwords are hashed. Users may have changed during the hashing, so this checks
     /// the client's permission and looks up the target user again.
     private func set(
-        _ name: UserName, _ words: [ByteBuffer], _ stored: [StoredSecret],
-        _ matches: [ByteBuffer: [StoredSecret]], _ done: @escaping (Reply) -> Void
-    ) throws(ReplyError) {
-        try self.needAdministrator("acl setuser")
+        _ name: UserName, _ words: [ByteBuffer], _ hashed: HashedPasswords, attempt: Int = 1,
+        _ done: @escaping (Reply) -> Void
+    ) {
         let known = self.shell.access.rights(of: name)
-        let changes = try RedisRules(words, for: known).changes(stored, matches: matches)
-        guard !changes.isEmpty else { return done(.ok) }
-        self.change(name, changes, isNew: known == nil) { done($0 ?? .ok) }
+        let changes: [UserChange]
+        let warnings: [Logger.Message]
+        do throws(ReplyError) {
+            try self.needAdministrator("acl setuser")
+            let rules = try self.rules(words, of: name, isExact: self.shell.accessSnapshot.hasExactRules)
+            changes = try rules.changes(hashed.stored, matches: hashed.matches)
+            warnings = try self.warnings(about: rules, words, of: name, hashed)
+        } catch { return done(.error(error.text)) }
+        func succeed() {
+            self.noteCommand(on: name)
+            for warning in warnings { self.shell.notice(warning, ["user": "\(name)"], level: .warning) }
+            done(.ok)
+        }
+        guard !changes.isEmpty else { return succeed() }
+        self.change(name, changes, isNew: known == nil) { failure in
+            guard let failure else { return succeed() }
+            // Another node may have run the same command while this one was writing its audit log.
+            guard attempt < Self.attemptsMax, self.shell.access.rights(of: name) != known else { return done(failure) }
+            self.set(name, words, hashed, attempt: attempt + 1, done)
+        }
+    }
+
+    /// The ways in which a command has a different effect than in Redis. The reply has no room for them.
+    private func warnings(
+        about rules: RedisRules, _ words: [ByteBuffer], of name: UserName, _ hashed: HashedPasswords
+    ) throws(ReplyError) -> [Logger.Message] {
+        var warnings: [Logger.Message] = []
+        if try rules.passwords.changes(hashed.stored, hashed.matches).replacesOldest {
+            warnings.append("ACL SETUSER replaced the oldest password, because a user can have at most two")
+        }
+        // Exact rules can exceed a limit that these rules meet, which must not make the command fail.
+        if !self.shell.accessSnapshot.hasExactRules, let exact = try? self.rules(words, of: name, isExact: true),
+            rules.allowsMore(than: exact)
+        {
+            warnings.append(
+                "ACL SETUSER allowed more commands or channels than Redis would; set exact-acl to on to prevent this")
+        }
+        return warnings
     }
 
     private func deleteUsers(_ words: ArraySlice<ByteBuffer>, _ done: @escaping (Reply) -> Void)
         throws(ReplyError)
     {
         try self.needAdministrator("acl deluser")
-        let names = words.compactMap { try? UserName($0) }.filter { self.shell.access.rights(of: $0) != nil }
-        self.delete(names[...], then: { done($0 ?? .integer(Int64(names.count))) })
+        var seen: Set<UserName> = []
+        let named = words.compactMap { try? UserName($0) }.filter { seen.insert($0).inserted }
+        let present = named.filter { self.shell.access.rights(of: $0) != nil }
+        let repeated = named.filter { self.removalElsewhere(of: $0).isUserRemoved }
+        self.delete(present[...]) { failure in
+            if let failure { return done(failure) }
+            for name in present + repeated { self.noteCommand(on: name) }
+            done(.count(present.count + repeated.count))
+        }
     }
 
     private func delete(_ names: ArraySlice<UserName>, deleted: Int = 0, then: @escaping (Reply?) -> Void) {
         guard let name = names.first else { return then(nil) }
         self.change(name, [.remove], isNew: false) { failure in
-            guard let failure else { return self.delete(names.dropFirst(), deleted: deleted + 1, then: then) }
+            // The change also fails if another node has removed the user in the meantime.
+            guard let failure, self.shell.access.rights(of: name) != nil else {
+                return self.delete(names.dropFirst(), deleted: deleted + 1, then: then)
+            }
             guard deleted > 0, case .error(let text) = failure else { return then(failure) }
             // Reply with ERR, because other error codes, such as OVERLOADED, promise that the command had no effect.
             let progress = "deleted \(deleted) of \(deleted + names.count) users, then failed at \(name)"

@@ -21,6 +21,12 @@ package final class AccessSnapshot: Sendable {
     /// Caches each user's compiled permissions, because rules are slow to compile. Lock this before `table`.
     private let allowances = Mutex<[UserName: Allowance]>([:])
     private let checker = PasswordChecker()
+    /// Lets this node answer an `ACL` command that another node has already run.
+    let recentRemovals = Mutex(RecentRemovals())
+    /// Whether `ACL SETUSER` stores rules that allow no more than in Redis.
+    let hasExactRules: Bool
+
+    init(hasExactRules: Bool = false) { self.hasExactRules = hasExactRules }
 
     /// The cluster's authentication mode.
     package var mode: AccessMode { self.table.withLock { $0.mode } }
@@ -81,10 +87,20 @@ package final class AccessSnapshot: Sendable {
         }
     }
 
-    /// Hashes new secrets for storage.
-    func store(_ secrets: [ByteBuffer]) async throws(SecretError) -> [StoredSecret] {
+    /// Returns a stored secret for each password: the one among `existing` that it matches, or else a new hash.
+    func store(_ passwords: [ByteBuffer], salt: ByteBuffer?, existing: [StoredSecret]) async throws(SecretError)
+        -> [StoredSecret]
+    {
         var stored: [StoredSecret] = []
-        for secret in secrets { stored.append(try await self.checker.store(String(buffer: secret))) }
+        for password in passwords {
+            let hashed = try await self.checker.store(String(buffer: password), salt: salt)
+            // A secret from `gyre user`, an older version or another cluster has a different salt.
+            let others = existing.filter { secret in
+                if case .password(_, _, _, let otherSalt, _) = secret { otherSalt != salt } else { true }
+            }
+            let matches = try await self.match([password], existing.contains(hashed) ? [] : others)
+            stored.append(matches[password]?.last ?? hashed)
+        }
         return stored
     }
 

@@ -8,6 +8,7 @@ import GyreSecurity
 import GyreTLS
 import Logging
 import NIOCore
+import Synchronization
 
 /// The result of the access check for a request.
 enum Admission {
@@ -208,6 +209,7 @@ extension NodeShell {
     func refreshAccess() {
         self.access = self.accessTable
         self.accessSnapshot.update(self.access)
+        self.accessSnapshot.recentRemovals.withLock { $0.advance(to: self.access, at: self.now.instant) }
         self.updateWatch()
         self.noteRemovedNodes()
         for caller in self.connections.all {

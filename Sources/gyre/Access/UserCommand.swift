@@ -1,6 +1,7 @@
 import ArgumentParser
 import GyreClient
 import GyreMessages
+import GyreRedis
 import GyreReports
 import GyreSecurity
 
@@ -68,6 +69,7 @@ struct UserCommand: AsyncParsableCommand {
                     ])
                 }
                 for line in table.lines { StandardStreams.writeLine(line) }
+                warnAboutExcessRights(of: users)
             }
         }
     }
@@ -84,6 +86,7 @@ struct UserCommand: AsyncParsableCommand {
                         .notFound, "user \(self.name) does not exist; run 'gyre user list' to list the users")
                 }
                 try user.write(json: self.cluster.json)
+                if !self.cluster.json { warnAboutExcessRights(of: [user]) }
             }
         }
     }
@@ -132,8 +135,13 @@ struct UserCommand: AsyncParsableCommand {
             try await self.cluster.withClient { client in
                 let secret = self.dropOld ? nil : try self.password.secret()
                 let change = try secret.map { UserChange.addSecret(try StoredSecret($0)) } ?? .removeOldSecret
+                let before = try await client.access(.user(try parsedUser(self.name))).users.first
                 let report = try await client.change(self.name, [change])
                 try report.write(json: self.cluster.json, secret: self.password.isGiven ? nil : secret)
+                if secret != nil, Int(before?.secretCount ?? 0) == UserRights.secretsMax {
+                    StandardStreams.writeError(
+                        "warning: the oldest secret of \(self.name) was replaced, because a user can have at most two")
+                }
             }
         }
     }
@@ -195,6 +203,14 @@ private func changeUser(
     try await cluster.withClient { client in try await client.change(name, try changes()).write(json: cluster.json) }
 }
 
+private func warnAboutExcessRights(of users: [UserReport]) {
+    let names = users.filter(RedisRules.exceedsRules).map(\.name.description)
+    guard !names.isEmpty else { return }
+    StandardStreams.writeError(
+        "warning: ACL LIST shows -@all for \(names.joined(separator: ", ")), but commands without keys, such as "
+            + "PUBLISH, are allowed; to deny them, repeat the rules with ACL SETUSER on a node that has exact-acl on")
+}
+
 private func parsedUser(_ text: String) throws -> UserName {
     do throws(UserNameError) { return try UserName(text) } catch { throw CommandFailure(.usage, "\(error)") }
 }
@@ -231,6 +247,7 @@ extension UserReport {
             ("name", .text("\(self.name)")), ("enabled", .bool(self.isEnabled)),
             ("secrets", .unsigned(UInt64(self.secretCount))), ("grants", .list(self.grants.map { .text("\($0)") })),
             ("rules", .list(self.rules.words.map { .text($0) })),
+            ("exceeds_rules", .bool(RedisRules.exceedsRules(self))),
         ]
     }
 

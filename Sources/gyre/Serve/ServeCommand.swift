@@ -209,6 +209,13 @@ struct ServeCommand: AsyncParsableCommand {
             """,
         completion: .list(["off", "audit", "on"]))
     var auth: String?
+    @Option(
+        help: """
+            Make the rules of ACL SETUSER allow no more than in Redis: on or off. Stored users keep their rights. \
+            Default: off.
+            """,
+        completion: .list(["on", "off"]))
+    var exactAcl: String?
     @OptionGroup var audit: AuditFlags
     @Option(
         help:
@@ -330,6 +337,7 @@ struct ServeCommand: AsyncParsableCommand {
         options.tls = try self.tls.settings(settings)
         options.leastAccess =
             try settings.mode(self.auth, "auth", mustBe: "off, audit or on", on: "on") { AccessMode(text: $0) } ?? .off
+        options.hasExactACL = try settings.isOn(self.exactAcl, "exact-acl") ?? false
         options.audit = try self.audit.settings(settings, name: name)
         try self.readRoom(settings, &options)
         options.advertise = try settings.address(self.advertise, "advertise", port: options.listen.port)

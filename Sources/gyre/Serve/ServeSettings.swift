@@ -15,7 +15,7 @@ final class ServeSettings {
             "trace-file", "trace-file-max", "away-max", "replace-after", "http-allowed-host", "expiry-delay", "auth",
             "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "send-early", "region",
             "advertise-region", "region-links", "change-log", "strict-redis", "resp-cluster", "hold-format",
-            "auto-repair",
+            "auto-repair", "exact-acl",
         ] + TLSServeFlags.names + AuditFlags.names)
     /// Maps aliases to setting names. Client commands and bucket properties use these short names for R and W.
     static let aliases = ["r": "reads", "w": "writes"]
