@@ -128,9 +128,7 @@ package struct Node: ~Copyable {
         let ring = try Self.emptyRing(for: options)
         let shape = try MerkleShape(partitionCount: options.partitionCount)
         let series = OriginSeries(id: StableHash.xxh3(me.node.rawValue, now.wall.milliseconds, seed: authorSeed))
-        let buckets = GossipedTable(try BucketTable(document: recovered.buckets), series: series)
-        let users = try AccessTable(document: recovered.access, leastMode: options.leastAccess)
-        let access = AccessState(users, series: series)
+        let (buckets, access) = try Self.gossipedTables(of: recovered, options, series: series)
         let strictness = try StrictnessState(
             document: recovered.strictness, cluster: clusterID, option: options.isRedisStrict)
         var ringChange = try RingChangeState(document: recovered.ring, ring: ring)
@@ -191,6 +189,14 @@ package struct Node: ~Copyable {
         self.transactions = TransactionState(incarnation: salt, at: now.instant)
         self.ballots = BallotState(counter: .init(document: recovered.ballots, incarnation: salt, at: now.instant))
         self.recover(recovered, transactions: open)
+    }
+
+    private static func gossipedTables(of recovered: RecoveredState, _ options: NodeOptions, series: OriginSeries)
+        throws -> (GossipedTable<BucketTable>, AccessState)
+    {
+        let buckets = try BucketTable(document: recovered.buckets)
+        let access = try AccessTable(document: recovered.access, leastMode: options.leastAccess)
+        return (GossipedTable(buckets, series: series), AccessState(access, series: series))
     }
 
     private static func emptyRing(for options: NodeOptions) throws -> Ring {

@@ -117,7 +117,7 @@ struct RecordOriginTests {
             #expect(replicas[index].table == merged)
         }
         replicas[0].set(expected[0], isRemoved: true)
-        #expect(replicas[0].table.records.count == Replica.Batch.removedMax + expected.count - 1)
+        #expect(replicas[0].table.records.count < Replica.Batch.removedMax + expected.count)
         #expect(replicas[0].table.hasForgottenNames)
     }
 

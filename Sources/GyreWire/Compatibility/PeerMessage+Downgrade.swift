@@ -35,12 +35,8 @@ extension PeerMessage {
             return nil
         case .strictness where format < .ballots, .region where format < .regions: return nil
         case .region(let message): return message.downgraded(to: format).map(Self.region)
-        // An older node would return these records without their origins, and so restore them after they are forgotten.
-        case .buckets(.recordsWithOrigins) where format < .recordOrigins,
-            .access(.recordsWithOrigins) where format < .recordOrigins:
-            return nil
-        case .buckets(.records(let records, let wantsRest)) where format < .regionReplay:
-            return .buckets(.records(records.map(\.withoutPropertyVersions), wantsRest: wantsRest))
+        case .buckets(let message): return message.downgraded(to: format).map(Self.buckets)
+        case .access(let message): return format >= max(.access, message.firstFormat) ? self : nil
         case .forwarded(let tag, .failed(.readOnly(let home, _))) where format < .regionReplay:
             return .forwarded(tag: tag, .failed(.readOnly(home)))
         case .transaction(let id, let message): return message.downgraded(to: format).map { .transaction(id, $0) }
@@ -60,8 +56,7 @@ extension PeerMessage {
         case .lock(.renew) where format < .renewals: return nil
         case .tombstones where format < .tombstoneGC: return nil
         case .published where format < .messages: return nil
-        case .access where format < .access,
-            .forward(_, _, .admin(.access)) where format < .access,
+        case .forward(_, _, .admin(.access)) where format < .access,
             .forward(_, _, .admin(.login)) where format < .access:
             return nil
         case .forward(let tag, let milliseconds, .write(.put(var put))) where format < .locks:
@@ -95,6 +90,22 @@ extension PeerMessage {
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
         default: return nil
         }
+    }
+}
+
+extension GossipMessage {
+    /// The oldest format whose nodes may receive this message. Origins are never stripped, because an older node would
+    /// send the records back without them, and so restore records that were forgotten.
+    fileprivate var firstFormat: FormatVersion {
+        if case .recordsWithOrigins = self { .recordOrigins } else { .first }
+    }
+}
+
+extension GossipMessage<BucketRecord> {
+    fileprivate func downgraded(to format: FormatVersion) -> BucketMessage? {
+        guard format >= self.firstFormat else { return nil }
+        guard format < .regionReplay, case .records(let records, let wantsRest) = self else { return self }
+        return .records(records.map(\.withoutPropertyVersions), wantsRest: wantsRest)
     }
 }
 

@@ -68,12 +68,10 @@ def test_new_names_are_accepted_after_many_removals(cluster):
 def test_forgotten_names_do_not_return(cluster):
     first, second, absent = nodes = cluster(3, partitions=8, durability="none")
     add(first, "early")
-    second.stop()
     absent.stop()
     add_and_remove_users(first, "user", LIMIT - 1)
     set_and_reset_buckets(first, "bucket", LIMIT - 1)
     assert "upgraded and running" in first.client()("ACL", "SETUSER", "kept")
-    second.start()
     absent.start()
     nodes.wait_until_healthy()
     for name in ["again", "kept", "late"]:
@@ -82,28 +80,28 @@ def test_forgotten_names_do_not_return(cluster):
     until(lambda: names(absent) == names(first) == (everything, everything), "all nodes know the names")
     backup = cluster.directory / "backup"
     first.gyre("backup", backup, admin=True)
-    absent.stop()
     second.stop()
     shutil.copytree(second.data, cluster.directory / "copy")
+    second.start()
+    nodes.wait_until_healthy()
+    absent.stop()
     for name in ["again", "early", "late"]:
         remove(first, name)
     add_and_remove_users(first, "later", LIMIT + 1)
     set_and_reset_buckets(first, "later", LIMIT + 1)
-    first.restart()
-    second.start()
-    until(lambda: not is_error(first.client()("ACL", "SETUSER", "again", "on")), "the node serves")
+    first.gyre("user", "add", "again")
     expected = (["again", "kept"], ["kept"])
-    until(lambda: names(second) == expected, "the second node drops the removed names")
+    until(lambda: names(second) == expected, "the second node has all changes")
 
     # An outdated node changes a removed user and bucket before it meets the others.
     first.stop()
     second.stop()
     absent.start()
-    until(lambda: absent.client()("ACL", "SETUSER", "late", "~*", "+@all") == "OK", "the outdated node serves")
+    until(lambda: absent.gyre("user", "grant", "late", "read:carts", code=None).code == 0, "the outdated node serves")
     absent.gyre("bucket", "set", "late", "r=one")
     first.start()
     second.start(data=cluster.directory / "copy")
-    until(lambda: all(names(node) == expected for node in nodes), "all nodes drop the removed names")
     nodes.wait_until_healthy()
+    until(lambda: all(names(node) == expected for node in nodes), "all nodes drop the removed names")
     first.gyre("restore", backup, "--overwrite", admin=True)
     assert names(first)[0] == expected[0]
