@@ -142,6 +142,7 @@ struct PartitionRestore: Sendable {
                     id: self.requests.nextID(), name: name, seen: seen, value: version.value,
                     metadata: version.withoutControls.metadata,
                     timeToLiveMilliseconds: self.job.timeToLive(of: version, in: name.bucket))
+                put.exactExpiry = version.expiry
                 put.time = version.time
                 put.skipsClientLimits = true
                 if seen != .blind { mode.apply(to: &put) }

@@ -98,6 +98,8 @@ extension FormatVersion {
     /// Users and bucket properties have origins, so that removed ones can be forgotten. An older program could not read
     /// these tables.
     package static let recordOrigins = Self(rawValue: 29)
+    /// A write can name the time at which its value expires.
+    package static let exactExpiry = Self.recordOrigins
 
     /// The newest format that this program reads. It writes this format once all members can read it.
     package static let newest = Self.recordOrigins

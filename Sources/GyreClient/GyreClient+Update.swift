@@ -25,7 +25,7 @@ extension GyreClient {
     ///   - type: the type of the value.
     ///   - contentType: the new content type. By default, the key keeps its content type if that also describes the new value.
     ///   - metadata: the new metadata. By default, the key keeps the metadata of its latest sibling.
-    ///   - timeToLive: the new TTL. By default, the key keeps its remaining TTL.
+    ///   - timeToLive: the new TTL. By default, the key keeps its expiry.
     ///   - reads: R. The default is a majority.
     ///   - writes: W. It cannot be specified in a bucket with `conflicts=lww`.
     ///   - attempts: how often `transform` runs at most.
@@ -109,14 +109,18 @@ private struct UpdateAttempt: Sendable {
     /// Stores `value`. Returns false if concurrent writes prevented that, and nothing was changed.
     func put(_ value: EncodedValue, timeToLive: Duration?) async throws(GyreError) -> Bool {
         var timeToLive = timeToLive
-        if timeToLive == nil { timeToLive = try await self.remainingTimeToLive() }
+        let keptExpiry = timeToLive == nil ? self.expiry : nil
+        if let keptExpiry { timeToLive = try await self.time(until: keptExpiry) }
         if self.isConditional {
-            return try await self.commit(ClientCommit.Write(self.name, storing: value, timeToLive: timeToLive))
+            var write = try ClientCommit.Write(self.name, storing: value, timeToLive: timeToLive)
+            write.exactExpiry = keptExpiry
+            return try await self.commit(write)
         }
         let options = PutOptions(
             mode: .given(self.found.context), timeToLive: timeToLive, writes: self.writes, timeout: self.timeout)
         do throws(GyreError) {
-            _ = try await self.client.put(self.name, value: value.bytes, options: value.applied(to: options))
+            _ = try await self.client.put(
+                self.name, value: value.bytes, options: value.applied(to: options), exactExpiry: keptExpiry)
             return true
         } catch {
             // The key has too many siblings. The next attempt reads and replaces them.
@@ -139,10 +143,15 @@ private struct UpdateAttempt: Sendable {
         return try await self.client.commit(ClientCommit(reads: [read], writes: [write]), timeout: self.timeout)
     }
 
-    /// The time until the last sibling expires; nil if a sibling never expires, or if there are no siblings.
-    private func remainingTimeToLive() async throws(GyreError) -> Duration? {
+    /// When the last sibling expires; nil if a sibling never expires, or if there are no siblings.
+    private var expiry: WallTime? {
         let expiries = self.found.siblings.compactMap(\.expiryMilliseconds)
         guard expiries.count == self.found.siblings.count, let expiry = expiries.max() else { return nil }
+        return WallTime(milliseconds: expiry)
+    }
+
+    private func time(until end: WallTime) async throws(GyreError) -> Duration {
+        let expiry = end.milliseconds
         let now = try await self.client.expiryTime(for: self.response, timeout: self.timeout).milliseconds
         return .milliseconds(Int64(clamping: expiry - min(expiry, now)))
     }

@@ -155,20 +155,21 @@ public final class GyreClient: Sendable {
 
     // MARK: - Package API
 
-    /// Like the public `put`, but accepts binary names.
+    /// Like the public `put`, but accepts binary names. See `PutRequest.exactExpiry` for the last argument.
     package func put(
-        _ name: ObjectName, value: ByteBuffer, options: PutOptions
+        _ name: ObjectName, value: ByteBuffer, options: PutOptions, exactExpiry: WallTime? = nil
     ) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
         let (seen, readBelowQuorum) = try await self.seen(
             options.mode, of: name, quorums, primaryWrites: options.primaryWrites, isDelete: false, within: time)
         let metadata = try Self.metadata(options.contentType, options.metadata)
-        let request = PutRequest(
+        var request = PutRequest(
             id: self.requests.next(), name: name, seen: seen, value: value, metadata: metadata,
             timeToLiveMilliseconds: options.timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) },
             ifAbsent: options.ifAbsent, writes: options.writes.size, primaryWrites: options.primaryWrites.size
         )
+        request.exactExpiry = exactExpiry
         var result = try Self.writeResult(await self.call(.put(request), within: time), of: name)
         result.readBelowQuorum = readBelowQuorum
         return result

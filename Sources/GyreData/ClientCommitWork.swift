@@ -58,7 +58,8 @@ private final class ClientCommitWork: Work {
             }
             transaction.noteAddition()
             let now = transaction.key.now
-            let expiry = write.timeToLiveMilliseconds.map { now + min($0, UInt64.max - now) }
+            let exact = write.exactExpiry.map { max($0.milliseconds, now + 1) }
+            let expiry = exact ?? write.timeToLiveMilliseconds.map { now + min($0, UInt64.max - now) }
             do { try transaction.key.put(value, expiry: expiry, metadata: write.metadata) } catch { return .abandoned }
             transaction.notify(.string, "set")
             if expiry != nil { transaction.notify(.generic, "expire") }

@@ -21,6 +21,8 @@ package struct ClientCommit: Hashable, Sendable {
         package let metadata: VersionMetadata
         /// Nil for the bucket's default TTL.
         package let timeToLiveMilliseconds: UInt64?
+        /// See `PutRequest.exactExpiry`.
+        package var exactExpiry: WallTime?
 
         package init(
             _ name: ObjectName, value: ByteBuffer?, metadata: VersionMetadata = .none,

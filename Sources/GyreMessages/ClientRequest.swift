@@ -52,6 +52,9 @@ package struct PutRequest: Hashable, Sendable {
     package var metadata: VersionMetadata
     /// The TTL in milliseconds; nil for the bucket's default. Without a default, the value does not expire.
     package var timeToLiveMilliseconds: UInt64?
+    /// The time at which the value expires, for a write that preserves an expiry. It requires a TTL, which only nodes
+    /// older than `FormatVersion.exactExpiry` use.
+    package var exactExpiry: WallTime?
     /// Whether the put fails if the object already has a value.
     package var ifAbsent: Bool
     /// Whether the put is conditional. The key is read under its lock, and the put fails with `exists` unless the key

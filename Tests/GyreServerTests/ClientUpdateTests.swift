@@ -156,7 +156,7 @@ extension GyreClient {
             try await client.add("pears", to: bucket)
             let kept = try #require(try await client.get(bucket: bucket, key: "k").siblings.first)
             #expect(kept.contentType == type && kept.metadata == shop)
-            #expect((first - 1_000...first + 60_000).contains(kept.expiryMilliseconds ?? 0))
+            #expect(kept.expiryMilliseconds == first)
 
             try await client.update(
                 bucket: bucket, key: "k", as: Cart.self, contentType: "application/json", metadata: [],

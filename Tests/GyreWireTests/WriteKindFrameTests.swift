@@ -38,6 +38,29 @@ struct WriteKindFrameTests {
         #expect(request.downgraded(to: .tracking) == .put(self.put))
     }
 
+    @Test func anOlderNodeReceivesOnlyTheTTL() throws {
+        let lifetime = "feffffffffffffffff01 7f 64"
+        var older = self.put
+        older.timeToLiveMilliseconds = 100
+        var put = older
+        put.exactExpiry = WallTime(milliseconds: 127)
+        try self.check(.put(put), is: "\(Self.idAndName) 03 02 00 00 \(lifetime) 0000 0172")
+
+        let olderWrite = ClientCommit.Write(put.name, value: put.value, timeToLiveMilliseconds: 100)
+        var write = olderWrite
+        write.exactExpiry = put.exactExpiry
+        let commit = ClientRequest.admin(.transact(ClientCommit(reads: [], writes: [write])))
+        try self.check(commit, is: "21 00 01 0162016b 01 01 \(lifetime) 0000 0172")
+
+        let olderCommit = ClientRequest.admin(.transact(ClientCommit(reads: [], writes: [olderWrite])))
+        for (request, expected) in [(.put(put), ClientRequest.put(older)), (commit, olderCommit)] {
+            #expect(request.dependsOnFormat)
+            #expect(request.downgraded(to: .exactExpiry) == request)
+            #expect(request.downgraded(to: .ringCancellation) == expected)
+            #expect(self.forward(request).downgraded(to: .ringCancellation) == self.forward(expected))
+        }
+    }
+
     @Test func anOlderOwnerReceivesAnOrdinaryWrite() throws {
         let put = ClientRequest.put(self.put)
         let delete = ClientRequest.delete(DeleteRequest(id: self.put.id, name: self.put.name, seen: .blind))

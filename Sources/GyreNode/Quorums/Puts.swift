@@ -95,6 +95,8 @@ extension Node {
         let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
         let expiry = (put.timeToLiveMilliseconds ?? standard).flatMap { span -> WallTime? in
             guard span != PutRequest.forever else { return nil }
+            // An expiry that has passed is treated as the shortest TTL.
+            if let exact = put.exactExpiry { return max(exact, WallTime(milliseconds: self.now.wall.milliseconds + 1)) }
             let (end, overflow) = self.now.wall.milliseconds.addingReportingOverflow(span)
             return WallTime(milliseconds: overflow ? .max : end)
         }

@@ -4,7 +4,7 @@ import GyreMessages
 import NIOCore
 
 /// In a transaction, a read consists of a name, an optional dot and a context. A write consists of a name and a flag
-/// that is 1 for a put. A put continues with an optional varint TTL in ms, metadata and a counted value.
+/// that is 1 for a put. A put continues with an optional `WireLifetime`, metadata and a counted value.
 extension ClientCommit {
     /// Appends the list of reads, then the list of writes.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
@@ -24,7 +24,9 @@ extension ClientCommit {
             buffer.writeFlag(write.value != nil)
             guard let value = write.value else { continue }
             buffer.writeFlag(write.timeToLiveMilliseconds != nil)
-            if let milliseconds = write.timeToLiveMilliseconds { buffer.writeVarint(milliseconds) }
+            if let milliseconds = write.timeToLiveMilliseconds {
+                WireLifetime(milliseconds: milliseconds, exactExpiry: write.exactExpiry).encode(into: &buffer)
+            }
             write.metadata.encode(into: &buffer)
             buffer.writeCounted(value)
         }
@@ -54,11 +56,13 @@ extension ClientCommit {
                 writes.append(Write(name, value: nil))
                 continue
             }
-            var timeToLive: UInt64?
-            if try buffer.readFlag() { timeToLive = try buffer.readVarint() }
+            var lifetime: WireLifetime?
+            if try buffer.readFlag() { lifetime = try WireLifetime(decoding: &buffer) }
             let metadata = try VersionMetadata(decoding: &buffer)
             let value = try buffer.readCounted(bytesMax: WireLimits.requestFrameBytesMax)
-            writes.append(Write(name, value: value, metadata: metadata, timeToLiveMilliseconds: timeToLive))
+            var write = Write(name, value: value, metadata: metadata, timeToLiveMilliseconds: lifetime?.milliseconds)
+            write.exactExpiry = lifetime?.exactExpiry
+            writes.append(write)
         }
         self.init(reads: reads, writes: writes)
     }

@@ -5,7 +5,7 @@ import NIOCore
 
 /// On the wire, by type:
 ///
-/// - 1 put: id, name, seen, u8 flags, quorum W, quorum PW, [varint TTL in ms], [u64 hybrid time], [u64 cluster ID,
+/// - 1 put: id, name, seen, u8 flags, quorum W, quorum PW, [`WireLifetime`], [u64 hybrid time], [u64 cluster ID,
 ///   write ballot], metadata, counted value
 /// - 2 get: name, quorum R, quorum PR, u8 flags: 1 omit values (`headOnly`), 2 `hasExpiringFields` (format 26)
 /// - 3 delete: id, name, seen, quorum W, quorum PW
@@ -267,7 +267,9 @@ extension PutRequest {
         buffer.writeInteger(flags)
         self.writes.encode(into: &buffer)
         self.primaryWrites.encode(into: &buffer)
-        if let milliseconds = self.timeToLiveMilliseconds { buffer.writeVarint(milliseconds) }
+        if let milliseconds = self.timeToLiveMilliseconds {
+            WireLifetime(milliseconds: milliseconds, exactExpiry: self.exactExpiry).encode(into: &buffer)
+        }
         if let time = self.time { buffer.writeInteger(time.rawValue) }
         if let proposal = self.proposal {
             buffer.writeInteger(proposal.cluster.rawValue)
@@ -288,8 +290,8 @@ extension PutRequest {
         else { throw .invalid(field: "put flags") }
         let writes = try QuorumSize(decoding: &buffer)
         let primaryWrites = try QuorumSize(decoding: &buffer)
-        var timeToLive: UInt64?
-        if flags & Flag.timeToLive != 0 { timeToLive = try buffer.readVarint() }
+        var lifetime: WireLifetime?
+        if flags & Flag.timeToLive != 0 { lifetime = try WireLifetime(decoding: &buffer) }
         let time = flags & Flag.time != 0 ? HybridTime(rawValue: try buffer.readFixed()) : nil
         var proposal: WriteProposal?
         if flags & Flag.proposal != 0 {
@@ -300,9 +302,11 @@ extension PutRequest {
         let metadata = try VersionMetadata(decoding: &buffer)
         let value = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)
         self.init(
-            id: id, name: name, seen: seen, value: value, metadata: metadata, timeToLiveMilliseconds: timeToLive,
-            ifAbsent: flags & Flag.ifAbsent != 0, writes: writes, primaryWrites: primaryWrites
+            id: id, name: name, seen: seen, value: value, metadata: metadata,
+            timeToLiveMilliseconds: lifetime?.milliseconds, ifAbsent: flags & Flag.ifAbsent != 0, writes: writes,
+            primaryWrites: primaryWrites
         )
+        self.exactExpiry = lifetime?.exactExpiry
         self.time = time
         self.skipsClientLimits = flags & Flag.skipsClientLimits != 0
         self.diskNeed = diskNeed

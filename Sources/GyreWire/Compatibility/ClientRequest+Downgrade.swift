@@ -5,8 +5,31 @@ extension ClientRequest {
     /// Whether `downgraded(to:)` changes this request for some format. Such a request cannot be encoded until the
     /// node's format is known.
     package var dependsOnFormat: Bool {
-        guard case .write(.put(let put)) = self else { return false }
-        return put.diskNeed != .addition || put.skipsClientLimits || put.ifUnchanged
+        guard case .write(.put(let put)) = self else { return self.hasExactExpiry }
+        return put.diskNeed != .addition || put.skipsClientLimits || put.ifUnchanged || self.hasExactExpiry
+    }
+
+    /// Whether a write in this request names the time at which it expires.
+    var hasExactExpiry: Bool {
+        switch self {
+        case .write(.put(let put)): put.exactExpiry != nil
+        case .admin(.transact(let commit)): commit.writes.contains { $0.exactExpiry != nil }
+        default: false
+        }
+    }
+
+    /// This request with only the TTLs of its writes, for a node older than `FormatVersion.exactExpiry`.
+    var withoutExactExpiry: ClientRequest {
+        switch self {
+        case .write(.put(var put)):
+            put.exactExpiry = nil
+            return .put(put)
+        case .admin(.transact(let commit)):
+            var writes = commit.writes
+            for index in writes.indices { writes[index].exactExpiry = nil }
+            return .admin(.transact(ClientCommit(reads: commit.reads, writes: writes)))
+        default: return self
+        }
     }
 
     /// Returns the request to send to a node that reads `format`.
@@ -15,6 +38,7 @@ extension ClientRequest {
     /// write. Before `FormatVersion.safeguards`, `diskNeed` and `skipsClientLimits` are also reset. Such puts are
     /// downgraded instead of refused, so that restores still work after a rollback.
     package func downgraded(to format: FormatVersion) -> ClientRequest {
+        if format < .exactExpiry, self.hasExactExpiry { return self.withoutExactExpiry.downgraded(to: format) }
         guard format < .openPromises, case .write(.put(var put)) = self else { return self }
         put.ifUnchanged = false
         guard format < .safeguards else { return .put(put) }

@@ -19,6 +19,9 @@ extension PeerMessage {
         case .clocks(let wall, let hybrid, _) where format < .safeguards:
             return .clocks(wall: wall, hybrid: hybrid)
         case .clockProbe where format < .openPromises: return nil
+        case .forward(let tag, let milliseconds, let request) where format < .exactExpiry && request.hasExactExpiry:
+            return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, request.withoutExactExpiry)
+                .downgraded(to: format)
         case .cut where format < .backupCuts: return nil
         case .forward(_, _, let request) where format < .backupCuts && request.isCut: return nil
         case .forward(let tag, let milliseconds, .write(let write)) where format < .openPromises && write.isDelegable:

@@ -201,8 +201,8 @@ final class RedisDatabases: Sendable {
         }
     }
 
-    /// Like `write`, but for any bucket. A bucket that keeps siblings does not support `Intent`, so its expiry is sent
-    /// as a TTL.
+    /// Like `write`, but for any bucket. A bucket that keeps siblings does not support `Intent`, so the put itself
+    /// carries the expiry.
     func put(
         _ name: ObjectName, _ value: RedisValue, _ metadata: VersionMetadata = .none, expiry: UInt64?,
         over context: VersionVector, mode: LoadMode, keepsSiblings: Bool = false
@@ -220,6 +220,7 @@ final class RedisDatabases: Sendable {
         }
         guard !keepsSiblings else {
             put.timeToLiveMilliseconds = expiry.map { max(1, $0 - min($0, self.now)) }
+            put.exactExpiry = expiry.map { WallTime(milliseconds: $0) }
             return .put(put)
         }
         if expiry != nil || !put.metadata.isEmpty { put.metadata = put.metadata.intending(Intent(expiry: expiry)) }

@@ -69,6 +69,12 @@ def test_siblings_stay_siblings(nodes):
     assert "has siblings" in load(nodes, "redis:4", text, code=74) and not exported(nodes, "redis:4")
 
 
+def test_expiry_times_are_exact_in_a_bucket_with_siblings(nodes):
+    expiry = "2100-01-01T00:00:00.123Z"
+    load(nodes, "expiring", "key,value,expires_at\n" + "".join(f"k{index},v,{expiry}\n" for index in range(200)))
+    assert [row["expires_at"] for row in exported(nodes, "expiring")] == [expiry] * 200
+
+
 def test_nothing_is_replaced_without_overwrite(nodes, tmp_path):
     ask(nodes, 5, ["SADD a old", "SET gone mine"])
     text = "key,value,ttl,expires_at\na,new,,\nb,2,1000,\ngone,3,,2001-01-01T00:00:00Z\n"
