@@ -8,6 +8,7 @@ extension PeerMessage {
     /// A peer that does not support locks is asked for a digest instead, and its answer counts as a grant. Such a peer cannot
     /// prevent two nodes from holding the same lock.
     package func downgraded(to format: FormatVersion) -> PeerMessage? {
+        if format < .exactExpiry, let older = self.withoutExactExpiry { return older.downgraded(to: format) }
         if format < .openPromises, let older = self.withoutOpenPromises { return older.downgraded(to: format) }
         switch self {
         case .traced(let trace, let question):
@@ -19,9 +20,6 @@ extension PeerMessage {
         case .clocks(let wall, let hybrid, _) where format < .safeguards:
             return .clocks(wall: wall, hybrid: hybrid)
         case .clockProbe where format < .openPromises: return nil
-        case .forward(let tag, let milliseconds, let request) where format < .exactExpiry && request.hasExactExpiry:
-            return Self.forward(tag: tag, timeoutMilliseconds: milliseconds, request.withoutExactExpiry)
-                .downgraded(to: format)
         case .cut where format < .backupCuts: return nil
         case .forward(_, _, let request) where format < .backupCuts && request.isCut: return nil
         case .forward(let tag, let milliseconds, .write(let write)) where format < .openPromises && write.isDelegable:
@@ -78,6 +76,12 @@ extension PeerMessage {
             return .forward(tag: tag, timeoutMilliseconds: milliseconds, .get(get))
         default: return self
         }
+    }
+
+    /// This message for a peer older than `FormatVersion.exactExpiry`; nil if it needs no change.
+    private var withoutExactExpiry: PeerMessage? {
+        guard case .forward(let tag, let milliseconds, let request) = self, request.hasExactExpiry else { return nil }
+        return .forward(tag: tag, timeoutMilliseconds: milliseconds, request.withoutExactExpiry)
     }
 
     /// This message for a peer older than `FormatVersion.openPromises`; nil if it needs no change.
