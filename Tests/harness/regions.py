@@ -125,6 +125,17 @@ class Leaderboard:
         target = self.command_count + count
         until(lambda: self.command_count >= target, f"{count} more commands have ended", 60 + count / self.COMMANDS_PER_SECOND)
 
+    def write_until_rewritten(self, measures_lag: bool = False) -> None:
+        """Both regions write ten times as fast as usual, until the journal of the set has been rewritten."""
+        self.COMMANDS_PER_SECOND = 10 * Leaderboard.COMMANDS_PER_SECOND
+        sizes = [0]
+        with self.writing(measures_lag=measures_lag):
+            # A rewrite makes the record smaller.
+            while sizes[-1] >= max(sizes):
+                self.wait_for_commands(1_000)
+                sizes.append(self.regions[0][0].json("explain", "--bucket=redis", self.key)["owners"][0]["bytes"])
+            self.wait_for_commands(2_000)
+
     def check_scores(self) -> None:
         """Checks that the regions agree, and that they have exactly the effects of the acknowledged commands."""
         wait_for_regions(self.regions[0][0])

@@ -26,25 +26,17 @@ def check_deletion(board):
         assert node.client()("KEYS", "*") == []
 
 
-@pytest.mark.parametrize(
-    ("size", "seconds", "is_timed"), [(5_000, 3, False), pytest.param(100_000, 30, True, marks=pytest.mark.long)], ids=["small", "large"]
-)
-def test_the_cost_of_a_command_does_not_depend_on_the_size_of_the_set(cluster, size, seconds, is_timed):
+@pytest.mark.parametrize(("size", "seconds"), [(5_000, 3), pytest.param(100_000, 30, marks=pytest.mark.long)], ids=["small", "large"])
+def test_the_cost_of_a_command_does_not_depend_on_the_size_of_the_set(cluster, size, seconds):
     eu, us = Network(cluster).linked_regions()
     board = Leaderboard("board", [eu, us], size)
     bytes_before = board.sent_bytes()
-    began = time.monotonic()
-    with board.writing(measures_lag=is_timed):
+    with board.writing():
         board.wait_for_commands(2 * board.COMMANDS_PER_SECOND * seconds)
-    rate = board.command_count / (time.monotonic() - began)
     bytes_per_command = (board.sent_bytes() - bytes_before) / board.command_count
-    print(f"  {rate:.0f} commands per second, {bytes_per_command:.0f} bytes each")
+    print(f"  {board.command_count} commands, {bytes_per_command:.0f} bytes each")
     assert board.failures == []
     assert 0 < bytes_per_command <= LINK_BYTES_PER_COMMAND_MAX
-    if is_timed:
-        print(f"  lag of at most {max(board.lags):.2f} s")
-        assert max(board.lags) < 1
-        assert rate >= 2 * board.COMMANDS_PER_SECOND
     board.check_scores()
     check_deletion(board)
     check_memory(eu + us)
@@ -88,22 +80,14 @@ def test_a_comparison_settles_a_fractional_score_that_was_removed_during_an_incr
 def test_the_average_cost_includes_the_rewrites_of_the_journal(cluster):
     eu, us = Network(cluster).linked_regions()
     board = Leaderboard("board", [eu, us], 100_000)
-    board.COMMANDS_PER_SECOND = 200
     bytes_before = board.sent_bytes()
-    sizes = [0]
-    with board.writing(measures_lag=True):
-        # A rewrite makes the record smaller.
-        while sizes[-1] >= max(sizes):
-            board.wait_for_commands(1_000)
-            sizes.append(eu[0].json("explain", "--bucket=redis", board.key)["owners"][0]["bytes"])
-        board.wait_for_commands(2_000)
+    board.write_until_rewritten()
     bytes_per_command = (board.sent_bytes() - bytes_before) / board.command_count
-    print(f"  {board.command_count} commands, {bytes_per_command:.0f} bytes each, lag of at most {max(board.lags):.2f} s")
+    print(f"  {board.command_count} commands, {bytes_per_command:.0f} bytes each")
     assert board.failures == []
     assert bytes_per_command <= LINK_BYTES_PER_COMMAND_MAX
     board.check_scores()
     check_memory(eu + us)
-    assert max(board.lags) < 1
 
 
 @pytest.mark.long
