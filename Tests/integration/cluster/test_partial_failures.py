@@ -42,7 +42,8 @@ def test_clear_and_flush_state_how_many_keys_they_deleted(nodes):
     nodes.start()
     assert 0 < confirmed(failure["message"]) <= KEY_COUNT - count(first, "carts")
     assert failure["may_have_happened"] and "remaining keys" in failure["try"]
-    assert reply.startswith("UNKNOWN") and 0 < confirmed(reply) <= KEY_COUNT - count(first, "redis")
+    # A flush that cannot finish does not begin.
+    assert reply.startswith("UNAVAILABLE") and count(first, "redis") == KEY_COUNT
 
 
 def test_deluser_states_how_many_users_it_deleted(cluster):

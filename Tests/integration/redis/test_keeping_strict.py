@@ -41,7 +41,7 @@ def test_large_collection_stays_writable_after_a_join_and_every_protocol_refuses
             assert response.status == 400 and "must remain strict" in response.text, response.text
     assert put_properties(nodes[0], {"w": "all"}).status == 204
     assert put_properties(nodes[0], {"w": 2}).status == 204
-    refusal = nodes[0].gyre("replicas", 4, "--force", code=64).stderr
+    refusal = nodes[0].gyre("replicas", 4, "--force", "--yes", code=64).stderr
     assert REFUSAL in refusal and "r=quorum w=quorum" in refusal
     assert nodes[0].http("DELETE", "/buckets/redis/props").status == 204
 
