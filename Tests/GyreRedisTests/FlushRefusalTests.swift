@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 import GyreSimulator
 import Testing
 
@@ -13,5 +14,22 @@ struct FlushRefusalTests {
         for node in [1, 2] { try cluster.start(node) }
         try cluster.wait(.seconds(10))
         #expect(try cluster.ask(cluster.connect(), ["DBSIZE"]) == ":50")
+    }
+
+    @Test func countsTheDeletedKeysIfTheOwnersFailAfterItBegan() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        let connection = cluster.connect()
+        for batch in 0..<20 { try cluster.ask(connection, (0..<100).map { "SET k\(batch)-\($0) v" }) }
+        connection.send(["FLUSHDB"])
+        // A page beyond those that may be in flight is requested only after another has ended.
+        var pageCount = 0
+        try cluster.wait(.seconds(10)) {
+            for case (_, .admin(.clear)) in cluster.takeRequests() { pageCount += 1 }
+            return pageCount > ClearWalk.pagesMax
+        }
+        for node in [1, 2] { try cluster.kill(node) }
+        try cluster.wait(.seconds(30)) { connection.isAnswered }
+        let reply = connection.take()
+        #expect(reply.hasPrefix("-UNKNOWN") && reply.hasSuffix("keys were deleted"), "\(reply)")
     }
 }
