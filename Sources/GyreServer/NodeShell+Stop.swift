@@ -21,6 +21,7 @@ extension NodeShell {
     func handOverSlots(_ done: EventLoopPromise<Void>) {
         _ = self.noteStopping()
         self.redis.handOverSlots()
+        if self.redis.isHandingOverSlots { self.log.info("redirecting Redis Cluster clients before stopping") }
         func check() {
             guard !self.isOver, self.redis.isHandingOverSlots else { return done.succeed() }
             _ = self.schedule(after: .milliseconds(50), check)
