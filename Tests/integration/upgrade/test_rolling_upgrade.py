@@ -205,6 +205,7 @@ def test_rolling_upgrade_and_rollback_lose_no_write(cluster, node_count):
     assert not problems, "\n".join(problems)
 
 
+@pytest.mark.long
 def test_an_upgraded_node_without_data_or_seeds_rejoins_older_nodes(cluster, old):
     first, second, wiped = nodes = cluster(3, binary=old, partitions=16, replace_after="1s")
     if not cluster_id(first.data):
