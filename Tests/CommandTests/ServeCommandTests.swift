@@ -34,7 +34,7 @@ struct ServeCommandTests {
             RefusedCase("put k v --ttl never", word: "--ttl"),
             RefusedCase("serve --data /tmp/unused", word: "--name"),
             RefusedCase("serve --name n1", word: "--data"),
-            RefusedCase("serve --name n1 --data /tmp/unused --writes 4 --check", word: "W"),
+            RefusedCase("serve --name n1 --data /tmp/unused --replicas 3 --writes 4 --check", word: "W"),
             RefusedCase("serve --name n1 --data /tmp/unused --reads 0 --check", word: "R"),
             RefusedCase("serve --name n1 --data /tmp/unused --replicas 9 --check", word: "N"),
             RefusedCase("serve --name n1 --data /tmp/unused --partitions 1000 --check", word: "power of two"),

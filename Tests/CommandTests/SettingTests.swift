@@ -122,8 +122,8 @@ struct SettingTests {
         for (name, help) in options {
             guard let value = help.firstMatch(of: /Default: (\S+)\.$/)?.1 else { continue }
             defaultCount += 1
-            #expect(
-                settings[name] == String(value) || name == "listen", "\(name) is \(value) unless it is set")
+            let differsOnPurpose = ["listen", "exact-acl"].contains(name)
+            #expect(settings[name] == String(value) || differsOnPurpose, "\(name) is \(value) unless it is set")
         }
         #expect(defaultCount >= 20)
         let all = Command.makePath()

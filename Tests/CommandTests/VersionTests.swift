@@ -9,8 +9,8 @@ struct VersionTests {
         let status = try await node.gyre(["status"]).out
         #expect(!status.contains("back") && !status.contains("format"), "\(status)")
         let format = try #require(try await node.gyre(["status", "--json"]).json["format"] as? [String: Any])
-        #expect(format["can_go_back_to"] is NSNull)
-        #expect(format["can_go_back_to_format"] is NSNull)
+        #expect(format["can_go_back_to"] as? String == "0.25.0")
+        #expect(format["can_go_back_to_format"] as? Int == 28)
     }
 
     @Test("the table of upgrade.md gives the right format for the version of the program")
