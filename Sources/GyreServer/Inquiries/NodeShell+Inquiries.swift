@@ -27,7 +27,7 @@ extension NodeShell {
 
     private func answersItself(_ request: AdminRequest) -> Bool {
         switch request {
-        case .inquire, .bucketSet: true
+        case .inquire, .bucketSet, .ring(.replicas): true
         case .relay(let node, _): node == self.identity.node
         default: false
         }
