@@ -60,7 +60,7 @@ import Testing
     func warnsBeforeTheLastNode(old: FormatVersion.Row) throws {
         let text = try #require(self.summary([:], format: old.format, others: .newest).versions)
         let warns = text.hasSuffix(", but only until the last node is upgraded")
-        #expect(warns == (old.format < .regionReplay), "\(text)")
+        #expect(warns == (old.format < .ringCancellation), "\(text)")
     }
 
     @Test func aNoteNamesTheNodesThatAtomicTransactionsWaitFor() {
