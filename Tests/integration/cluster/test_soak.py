@@ -6,6 +6,7 @@ GYRE_SOAK_SECONDS selects another duration.
 import contextlib
 import itertools
 import os
+import re
 import signal
 import statistics
 import threading
@@ -87,10 +88,17 @@ def sessions(nodes):
         result.result()
 
 
+def descriptor_count(node):
+    """Omits the connections of Redis clients, because the load keeps every connection that it has ever needed."""
+    with node.client() as client:
+        connections = int(re.search(r"connected_clients:(\d+)", client("INFO", "clients"))[1])
+        return len(os.listdir(f"/proc/{node.pid}/fd")) - connections
+
+
 def resources(nodes):
     return {
         "memory MiB": sum(node.memory_bytes() for node in nodes) >> 20,
-        "descriptors": sum(len(os.listdir(f"/proc/{node.pid}/fd")) for node in nodes),
+        "descriptors": sum(map(descriptor_count, nodes)),
     }
 
 
