@@ -56,7 +56,7 @@ def test_region_with_a_node_down_adopts_the_format_of_the_records_that_it_receiv
     until(lambda: disk_formats(us) == {max(old_disk_format, BALLOTS_FORMAT)}, "the directories have the format of ballots")
     until(lambda: disk_format(eu[0].data) == DISK_FORMAT, "the complete region has the newest format")
     change_large_values(eu[0].client(), range(5, 10))
-    until(lambda: disk_formats(us) == {LARGE_VALUES_FORMAT}, "the directories have the format of string journals")
+    until(lambda: disk_formats(us) == {max(old_disk_format, LARGE_VALUES_FORMAT)}, "the directories have the format of string journals")
 
     us.start()
     until(lambda: disk_formats(us) == {DISK_FORMAT}, "the second region has the newest format")
