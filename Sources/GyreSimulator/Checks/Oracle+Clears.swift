@@ -10,7 +10,7 @@ extension Oracle {
         guard self.judgesClears else { return }
         for index in removed {
             let entry = self.keys[key].entries[index]
-            guard self.momentsBefore[entry.write] == self.momentsTold, entry.removers.isEmpty, !entry.deleted,
+            guard self.cutoffs.mustKeep(entry.write, by: entry.dot.node), entry.removers.isEmpty, !entry.deleted,
                 !entry.lost
             else {
                 continue

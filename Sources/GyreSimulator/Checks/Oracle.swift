@@ -22,10 +22,7 @@ struct Oracle: Sendable {
     private var applied: Set<Application> = []
     /// For each write, how many times its client has delivered it to a running node.
     private var sent: [UInt64: Int] = [:]
-    /// The number of `Moment` replies so far. `momentsBefore` maps each write to the value of this count when the write
-    /// was first sent.
-    private(set) var momentsTold = 0
-    private(set) var momentsBefore: [UInt64: Int] = [:]
+    var cutoffs = CutoffHistory()
     /// Whether clears are checked. This requires that all deletes come from clears. It also requires that no clock is
     /// wrong by days, because a clear uses timestamps to decide about the writes of unreachable nodes.
     var judgesClears = false
@@ -64,13 +61,10 @@ struct Oracle: Sendable {
     }
 
     /// Records that a client's write has reached a node, either for the first time or as a retry.
-    mutating func onSent(write: UInt64) {
-        if self.sent[write] == nil { self.momentsBefore[write] = self.momentsTold }
+    mutating func onSent(write: UInt64, at now: Instant) {
+        if self.sent[write] == nil { self.cutoffs.onFirstSent(write, at: now) }
         self.sent[write, default: 0] += 1
     }
-
-    /// Records that a node has returned a `Moment` to a client.
-    mutating func onMomentTold() { self.momentsTold += 1 }
 
     // MARK: - Disks
 

@@ -74,7 +74,7 @@ extension SimWorld {
             return
         }
         self.hash.record(UInt64(index) << 8 | UInt64(attempt))
-        if case .put(let write) = self.operations[index].kind { self.oracle.onSent(write: write) }
+        if case .put(let write) = self.operations[index].kind { self.oracle.onSent(write: write, at: self.queue.now) }
         let address = ReplyAddress(connection: UInt64(attempt), request: UInt64(index))
         if let refusal = self.refusal(of: self.operations[index], at: node) {
             return try self.reply(address, .failed(refusal), from: node)
@@ -126,7 +126,7 @@ extension SimWorld {
         }
         if case .buckets(let report) = response { try self.acknowledge(report, from: index) }
         if case .access = response { try self.acknowledgeAccess(number, from: index) }
-        if case .moment = response { self.oracle.onMomentTold() }
+        if case .moment(let cutoff) = response { self.oracle.cutoffs.onTold(cutoff, at: self.queue.now) }
         let shown = self.tampered(response, to: operation)
         let isLost = self.plan.faults.contains(.network) && self.isServing && self.random.chance(1, in: 64)
         if isLost { return }

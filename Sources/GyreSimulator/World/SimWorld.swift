@@ -167,7 +167,8 @@ final class SimWorld {
                 random: root.split("disk", index: number))
             var clock = root.split("clock", index: number)
             let isWrong = plan.faults.contains(.clock) && plan.strict == nil
-            let offset = isWrong ? clock.within(-60_000...60_000) : clock.within(-20...20)
+            let offsetMax = isWrong ? 60_000 : CutoffHistory.clockOffsetMax
+            let offset = clock.within(-offsetMax...offsetMax)
             self.nodes.append(
                 SimNode(
                     index: index, network: plan.network, id: NodeID(rawValue: identities.next() | 1), disk: disk,
