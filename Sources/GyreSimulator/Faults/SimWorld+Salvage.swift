@@ -137,11 +137,20 @@ extension SimWorld {
         }
     }
 
-    /// Waits until no node has a gap or a corrupt record. Only the loss of several copies may need an operator.
+    /// Whether a record has rotted that no other node has any version of.
+    private var hasLostAnOnlyCopy: Bool {
+        self.rotted.contains { key in
+            let name = self.workload.names[key]
+            return self.members.allSatisfy { $0.index == self.victim || $0.disk.storedBody(name) == nil }
+        }
+    }
+
+    /// Waits until no node has a gap or a corrupt record. Only the loss of several copies, or of the only one, may
+    /// need an operator.
     func awaitRecovery() throws(Violation) {
         var damaged: [SimNode] { self.members.filter { $0.incarnation?.node.damage.isEmpty == false } }
         let began = self.queue.now
-        var mayAccept = self.salvages.hasOverlap
+        var mayAccept = self.salvages.hasOverlap || self.hasLostAnOnlyCopy
         while let machine = damaged.first {
             guard self.queue.now.since(began) < Self.recoveryMost else {
                 let damage = machine.incarnation.map { "\($0.node.damage)" } ?? ""

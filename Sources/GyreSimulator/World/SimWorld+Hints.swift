@@ -12,12 +12,13 @@ extension SimWorld {
         case (_, .refused(.hintsFull)): self.mark(.hintsFull)
         case (.drop(let target, let name, .some), .dropped(_, true)):
             self.mark(.hintDelivered)
-            // Hints for a former member must go to the current owners. Corruption between a receiver's acknowledgment
+            // Hints for a former member must go to the current owners. Damage between a receiver's acknowledgment
             // and the drop is not the node's fault, so it is ignored.
             let isOwner = self.allOwners(of: name, at: index).contains { self.nodes[$0].id == target }
             let receivers =
                 isOwner ? self.nodes.indices.filter { self.nodes[$0].id == target } : self.owners(of: name, at: index)
-            let disks = receivers.filter { $0 != index }.map { ($0, self.nodes[$0].disk.madeSafe(name)) }
+            let intact = receivers.filter { $0 != index && !self.salvages.losers[name, default: []].contains($0) }
+            let disks = intact.map { ($0, self.nodes[$0].disk.madeSafe(name)) }
             if self.plan.spareCount > 0 || self.plan.faults.contains(.replicas) {
                 // Ownership may have changed since the hint was sent, and former owners hand their data over. A current
                 // owner that stored the hint for a former owner has the write among its own objects.
