@@ -35,16 +35,18 @@ extension Node {
     mutating func tryToHeal(_ name: ObjectName, acceptingLoss acceptsLoss: Bool) -> Bool {
         // During a ring change, only the owners of both rings together have all the data, so all of them are read.
         let owners = self.allOwners(of: name.token)[...]
-        var waiting = self.reachableSlots(owners)
+        let localIndex = owners.slot(of: self.me)
+        // A former owner needs no replacement, so it asks nobody and only waits for an operator to accept the loss.
+        var waiting = localIndex == nil ? SlotSet() : self.reachableSlots(owners)
         guard !self.heals.contains(where: { $0.name == name }), !self.healedKeysInFlight.contains(name),
-            self.heals.count < self.options.healsMax, let localIndex = owners.slot(of: self.me),
+            self.heals.count < self.options.healsMax,
             acceptsLoss || owners.count > 1 && waiting.count == owners.count
         else { return false }
         // A proposal that the corrupt record contained must reach the other owners before they are asked, or never.
         let isStrict = self.usesBallots(in: name.bucket) && !acceptsLoss
         if isStrict, self.mayStillSend(name, to: owners) { return false }
         self.event(.corruptRecord(name.token))
-        waiting.remove(localIndex)
+        if let localIndex { waiting.remove(localIndex) }
         // The size of a corrupt record is unknown, so allow time for a large one.
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
         let heal = HealOperation(
