@@ -21,11 +21,11 @@ struct FlushRefusalTests {
         let connection = cluster.connect()
         for batch in 0..<20 { try cluster.ask(connection, (0..<100).map { "SET k\(batch)-\($0) v" }) }
         connection.send(["FLUSHDB"])
-        // A page beyond those that may be in flight is requested only after another has ended.
+        // The second page is requested only after the first has ended.
         var pageCount = 0
         try cluster.wait(.seconds(10)) {
             for case (_, .admin(.clear)) in cluster.takeRequests() { pageCount += 1 }
-            return pageCount > ClearWalk.pagesMax
+            return pageCount > 1
         }
         for node in [1, 2] { try cluster.kill(node) }
         try cluster.wait(.seconds(30)) { connection.isAnswered }
