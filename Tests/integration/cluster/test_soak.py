@@ -136,4 +136,6 @@ def test_a_mixed_load_loses_no_write_and_leaks_nothing(cluster):
         assert after <= before * GROWTH_MAX, f"{name} grew from {before} to {after}"
     for begin, end in calm_periods:
         load.assert_no_errors(begin, end)
-        assert {error for started, ended, error in outcomes if begin <= started and ended < end} == {None}
+        calm = [(started, ended, error) for started, ended, error in outcomes if begin <= started and ended < end]
+        failures = [f"at {started - began:.0f} s, after {ended - started:.2f} s: {error}" for started, ended, error in calm if error]
+        assert calm and not failures, failures
