@@ -13,6 +13,7 @@ import json
 import os
 import secrets
 import shutil
+import socket
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -76,11 +77,16 @@ class Garage(Process):
     def command(self) -> list[str]:
         return [self._binary, "--config", str(self._config), "server"]
 
+    def _is_listening(self) -> bool:
+        """Garage logs its address before it binds the port, so the log is no proof."""
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self._admin_port)) == 0
+
     def __enter__(self) -> Self:
         with contextlib.ExitStack() as on_error:
             on_error.callback(self.__exit__)
             self.start()
-            until(lambda: "Admin API server listening" in self.log(), "Garage accepts administrative requests")
+            until(self._is_listening, "Garage accepts administrative requests")
             node = self.admin("GetClusterStatus")["nodes"][0]["id"]
             self.admin("UpdateClusterLayout", {"roles": [{"id": node, "zone": "test", "capacity": 1 << 40, "tags": []}]})
             self.admin("ApplyClusterLayout", {"version": 1})
