@@ -13,7 +13,12 @@ extension GyreClient {
             do {
                 _ = try await self.call(.regionBarrier, timeout: min(.seconds(60), deadline - .now))
                 return
-            } catch { guard error.code == .timeout else { throw error } }
+            } catch {
+                // The client also closes the connection to a node that is too busy to answer a probe.
+                guard error.code == .timeout || error.code == .connectionLost else { throw error }
+            }
+            // A cancellation can be ignored here, because it also makes the next request fail at once.
+            try? await Task.sleep(for: .milliseconds(100))
         } while deadline - .now > .milliseconds(500)
         throw GyreError(
             .timeout,

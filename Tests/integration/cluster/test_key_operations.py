@@ -4,14 +4,12 @@ import contextlib
 import functools
 import json
 import os
-import socket
-import socketserver
-import threading
 from datetime import timedelta
 from email.utils import format_datetime, parsedate_to_datetime
 
 import pytest
 from harness import default_binary, gyre, served, together, until
+from harness.relay import REQUEST_KIND_OFFSET, relayed
 
 TEN_MINUTES = 600
 TTL = 300
@@ -177,9 +175,6 @@ def test_an_operation_needs_read_and_write_permission_and_is_audited_as_both(clu
 
 # The first frame that the command line of 0.11.0 sends. It offers protocol version 17, the last one without key operations.
 OLD_HELLO = bytes.fromhex("0000000901010000e13fb20ffd38d201001100010467797265")
-FRAME_HEADER_BYTES = 16
-# In a request frame, the kind of request follows the header, a tag of 8 bytes and a timeout of 4.
-REQUEST_KIND_OFFSET = FRAME_HEADER_BYTES + 12
 PUT, KEY_OPERATION = 0x01, 0x24
 
 
@@ -188,35 +183,14 @@ def as_older_node(node, path):
     """Serves `node` on the socket `path`, where the handshake agrees on version 17. Yields the kinds of the requests that pass."""
     kinds = []
 
-    class Relay(socketserver.StreamRequestHandler):
-        def frames(self):
-            while header := self.rfile.read(FRAME_HEADER_BYTES):
-                yield header + self.rfile.read(int.from_bytes(header[:4]))
+    def edit(number, frame):
+        if number == 0:
+            return OLD_HELLO
+        kinds.append(frame[REQUEST_KIND_OFFSET])
+        return frame
 
-        def forward_requests(self, upstream):
-            # A command that has its answer exits without reading the rest.
-            with contextlib.suppress(ConnectionError):
-                for number, frame in enumerate(self.frames()):
-                    if number > 0:
-                        kinds.append(frame[REQUEST_KIND_OFFSET])
-                    upstream.sendall(frame if number > 0 else OLD_HELLO)
-            upstream.shutdown(socket.SHUT_RDWR)
-
-        def forward_replies(self, upstream):
-            with contextlib.suppress(ConnectionError):
-                while data := upstream.recv(65536):
-                    self.wfile.write(data)
-
-        def handle(self):
-            with socket.create_connection((node.host, node.ports["listen"])) as upstream:
-                together(lambda: self.forward_requests(upstream), lambda: self.forward_replies(upstream))
-
-    with socketserver.ThreadingUnixStreamServer(str(path), Relay) as server:
-        threading.Thread(target=server.serve_forever).start()
-        try:
-            yield kinds
-        finally:
-            server.shutdown()
+    with relayed(node, path, edit):
+        yield kinds
 
 
 def test_with_an_older_protocol_the_client_changes_the_key_itself_by_the_cluster_time(module_cluster, nodes):
