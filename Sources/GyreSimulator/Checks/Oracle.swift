@@ -126,9 +126,12 @@ struct Oracle: Sendable {
     ) throws(Violation) {
         guard let place else { return }
         let siblings = try Self.decoded(record, where: "replica write at node \(node)")
+        // A write that was sent early may have been lost by its coordinator, but still supersedes other values here.
+        for version in siblings.versions {
+            if let index = self.keys[place.key].index(of: version.dot) { self.keys[place.key].noteEscape(index) }
+        }
         let incoming = try self.keys[place.key].verify(siblings, where: "replica write at node \(node)")
         self.unsynced[node].append((place, batch, nil))
-        for index in incoming.live { self.keys[place.key].noteEscape(index) }
         var twin = heals ? NaiveRecord() : self.twin(node, place)
         twin.merge(incoming)
         self.twins[node][place] = twin

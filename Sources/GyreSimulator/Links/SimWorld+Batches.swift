@@ -22,7 +22,8 @@ extension SimWorld {
         guard batch.append(first) else { return try self.feed(to, .peer(sender, first)) }
         let limit = self.queue.now.advanced(by: Self.batchDelay)
         while !batch.isFull, case .frame(from, to, connection, let bytes)? = self.queue.peek(until: limit),
-            case .peer(let message)? = try self.decode(bytes, from: from, at: to), batch.append(message)
+            case .peer(let message)? = try self.decode(bytes, from: from, at: to),
+            !self.duplicatedForwards.isWithdrawn(message, frame: bytes, from: from), batch.append(message)
         {
             _ = self.queue.next(until: limit)
             _ = try self.arrive(bytes, from: from, at: to)

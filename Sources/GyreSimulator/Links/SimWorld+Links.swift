@@ -42,6 +42,8 @@ extension SimWorld {
         if case .clockProbe = message { return self.sendClocks(bytes, from: index, to: target, connection) }
         if case .tombstones = message { return self.sendInOrder(bytes, from: index, to: target, connection) }
         self.links.send(from: index, to: target, at: self.queue.now, arrivals: &self.arrivals)
+        self.duplicatedForwards.noteSent(
+            message, frame: bytes, from: index, to: target, isDuplicated: self.arrivals.count > 1)
         self.withhold(message, from: index, to: target)
         self.spreadCut(message)
         self.resumeEarly(message, from: index, to: node)
@@ -78,6 +80,7 @@ extension SimWorld {
             return
         }
         let message = try self.arrive(bytes, from: from, at: to)
+        if self.duplicatedForwards.isWithdrawn(message, frame: bytes, from: from) { return }
         if self.plan.batchesMessages, message.mayBeBatched, self.nodes[to].format >= .batches {
             return try self.deliverBatch(beginningWith: message, from: from, to: to, connection: connection)
         }

@@ -128,6 +128,7 @@ final class SimWorld {
     var onWritten: ((Int, StorageRequest, StorageOutcome) -> Void)?
     private var effects: [NodeEffect] = []
     var arrivals: [Instant] = []
+    var duplicatedForwards = DuplicatedForwards()
     /// The arrival time of the last message in flight, for each sender and receiver.
     var lastArrivals: [Instant] = []
 
