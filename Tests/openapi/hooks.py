@@ -8,6 +8,7 @@ import requests
 import schemathesis
 
 SIBLINGS = "application/vnd.gyre.siblings+json"
+BUCKET_BYTES_MAX = 255
 QUORUMS = ["r", "w", "dw", "pr", "pw", "rw", "node_confirms"]
 CONTEXT = re.compile(r"[\w+/-]{12,}={0,2}", re.ASCII)
 
@@ -29,6 +30,7 @@ VALID_REFUSALS = [
     "causal context",
     "invalid feed token",
     "bytes long",
+    "must be shorter than 1024 bytes, and its names must not contain a zero byte",
     "contradict each other",
     "contains no changes",
     r"(?s)_(set|map)' does not match the type",  # It contains no changes either.
@@ -123,7 +125,12 @@ def valid_requests_are_accepted(context, response, case):
     if response.status_code != 400 or case.meta is None or not case.meta.generation.mode.is_positive:
         return
     # JSON Schema counts 1.0 as an integer.
-    if re.search(rb"[0-9]\.0\b|[0-9]e\+", response.request.body or b""):
+    body = response.request.body or b""
+    if re.search(rb"[0-9]\.0\b|[0-9]e\+", body.encode(errors="replace") if isinstance(body, str) else body):
+        return
+    # JSON Schema counts the length of a name in characters.
+    bucket = case.body.get("bucket") if isinstance(case.body, dict) else None
+    if isinstance(bucket, str) and len(bucket.encode(errors="replace")) > BUCKET_BYTES_MAX:
         return
     message = response.json()["message"]
     assert any(re.search(reason, message) for reason in VALID_REFUSALS), f"a valid request was rejected: {message}"
