@@ -166,10 +166,11 @@ def test_inconsistent_backup_is_a_failure(cluster, tmp_path):
     assert not nodes[0].json("backup", destination)["consistent"]
     state = states(nodes[1])[destination]
     assert (state["result"], state["failure"]) == ("failed", "inconsistent")
-    assert state["last_success_ms"] == before["last_success_ms"]
-    success = state["last_success_ms"] / 1_000
+    # Each node dates the success itself, and the latest date wins. The killed node may have been the only one to know it.
+    assert 0 < state["last_success_ms"] <= before["last_success_ms"] < state["last_failure_ms"]
+    success = before["last_success_ms"] / 1_000
     until(lambda: (exported(nodes[1], "last_failure_timestamp", destination) or 0) > success, "the metrics show the failure")
-    assert exported(nodes[1], "last_success_timestamp", destination) == pytest.approx(success, abs=0.001)
+    assert 0 < exported(nodes[1], "last_success_timestamp", destination) <= success
 
 
 def test_failed_cleanup_is_a_failure_but_not_overdue(cluster):
