@@ -154,8 +154,9 @@ final class RedisImport {
         if let policy = status.evictionPolicy {
             self.meter.warn(
                 "\(server.address) evicts keys (maxmemory-policy \(TerminalText.escaped(String(policy)))), but Gyre "
-                    + "never does, so a cache grows until the disks are full. Give its keys a default TTL, for "
-                    + "example with 'gyre bucket set redis ttl=7d'.")
+                    + "never does, so a cache grows until the disks are full. Give each database a default TTL, for "
+                    + "example with 'gyre bucket set redis ttl=7d' for database 0. The default applies only to later "
+                    + "writes: imported keys without a TTL stay until you use EXPIRE or delete them.")
         }
         if let shard = status.shard {
             self.meter.warn(

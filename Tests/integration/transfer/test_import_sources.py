@@ -49,6 +49,18 @@ def test_an_import_from_a_cache_warns_that_gyre_never_evicts(nodes, redis_server
     assert ("default TTL" in nodes[0].gyre("import", source.url).stderr) == warns
 
 
+def test_the_default_ttl_of_a_cache_applies_only_to_later_writes(cluster, redis_server):
+    source = redis_server("--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
+    write(source, "page", 2)
+    (node,) = cluster(1, partitions=8)
+    node.gyre("bucket", "set", "redis", "ttl=7d")
+    assert "only to later writes" in node.gyre("import", source.url).stderr
+    with node.client() as client:
+        client("SET", "page1", "new")
+        assert client("TTL", "page0") == -1
+        assert client("TTL", "page1") > 6 * 86_400
+
+
 def test_a_replica_without_its_primary_is_not_in_sync(cluster, gyre, ours, replicated):
     primary, replica = replicated()
     write(primary, "early")
