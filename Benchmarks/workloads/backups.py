@@ -64,9 +64,16 @@ def backup_rows(rig: Rig, nodes: Cluster, setup: Setup) -> Table:
     back_up = partial(nodes[0].json, "backup", store, timeout=TIMEOUT)
     table = [row("Full backup, no clients", [run_task(back_up, None)], data_bytes)]
     shutil.rmtree(store)
-    table.append(row("64 writers, no backup", [Run(0, {}, [load()]) for _ in range(setup.rounds)]))
-    table.append(row("Full backup, 64 writers", [run_task(back_up, load)], data_bytes))
-    table.append(row("Incremental backup, 64 writers", [run_task(back_up, load) for _ in range(setup.rounds)]))
+    full = run_task(back_up, load)
+    undisturbed = []
+    incremental = []
+    # The rounds alternate because the speed of the machine varies.
+    for _ in range(setup.rounds):
+        undisturbed.append(Run(0, {}, [load()]))
+        incremental.append(run_task(back_up, load))
+    table.append(row("64 writers, no backup", undisturbed))
+    table.append(row("Full backup, 64 writers", [full], data_bytes))
+    table.append(row("Incremental backup, 64 writers", incremental))
     (target,) = rig.cluster(setup.gyre, 1)
     restore = partial(target.json, "restore", store, timeout=TIMEOUT)
     table.append(row("Restore into one node", [run_task(restore, None)], data_bytes))

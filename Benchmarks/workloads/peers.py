@@ -43,14 +43,16 @@ def report(results: dict[str, dict[str, list[Figures]]]) -> Report:
         for name, rounds in systems.items():
             figures = Figures(*median_of(rounds))
             rate = rounded(figures.per_second)
+            ratio = "" if name == "Gyre" else f"{gyre.per_second / figures.per_second:.2f}"
             if figures.generator_share >= SATURATED_SHARE:
+                if gyre.generator_share < SATURATED_SHARE:
+                    ratio = f"≤ {ratio}"
                 rate = f"≥ {rate}"
                 notes.add(SATURATED_NOTE)
             if unanswered := sum(one.unanswered for one in rounds):
                 notes.add(f"{name} did not answer {unanswered:.0f} of its {operation.lower()}s.")
             rates = [one.per_second for one in rounds]
             spread = f"{rounded(min(rates))}–{rounded(max(rates))}"
-            ratio = "" if name == "Gyre" else f"{gyre.per_second / figures.per_second:.2f}"
             cpu = rounded(figures.cpu_microseconds)
             table.append(
                 [f"{operation}, {name}", rate, spread, ratio, f"{figures.p99_ms:.1f}", cpu, f"{figures.generator_share * 100:.0f}"]
