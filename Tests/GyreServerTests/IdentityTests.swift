@@ -201,11 +201,12 @@ struct IdentityTests {
         for text in texts { #expect(TwinRefusal(reason: text) == nil, "\(text)") }
     }
 
-    /// Writes `value` as a sibling under some keys; ok when both of two nodes have it.
-    private func write(_ value: String, at server: TestServer) async throws {
+    /// Writes `value` as a sibling under some keys. By default, both of two nodes must store it.
+    private func write(_ value: String, at server: TestServer, writes: ReplicaCount = .standard) async throws {
         let client = try GyreClient(nodes: [server.address])
         var options = PutOptions()
         options.mode = .blind
+        options.writes = writes
         for key in 0..<5 {
             let isStored = try await self.eventually {
                 do throws(GyreError) {
@@ -252,9 +253,13 @@ struct IdentityTests {
         let nodes = [first.server.node, second.server.node]
         let ports = [first.port, second.port]
         try await self.write("one", at: first)
+        // The second node stays down until both copies are taken. Otherwise the newer copy could record a later lease
+        // number of that node, which would rightly be found to be behind.
+        try await second.stop(keepingData: true)
         let older = try self.copy(b)
-        try await self.write("two", at: first)
+        try await self.write("two", at: first, writes: .one)
         let newer = try self.copy(a)
+        second = try await self.start("n2", b, seeds: [first], port: ports[1], replicas: 2)
         try await self.write("three", at: first)
         try await second.stop(keepingData: true)
         try await first.stop(keepingData: true)
