@@ -201,7 +201,7 @@ struct IdentityTests {
         for text in texts { #expect(TwinRefusal(reason: text) == nil, "\(text)") }
     }
 
-    /// Writes `value` as a sibling under some keys. By default, both of two nodes must store it.
+    /// Writes `value` as a sibling under some keys. By default, both nodes must store it.
     private func write(_ value: String, at server: TestServer, writes: ReplicaCount = .standard) async throws {
         let client = try GyreClient(nodes: [server.address])
         var options = PutOptions()
@@ -254,7 +254,7 @@ struct IdentityTests {
         let ports = [first.port, second.port]
         try await self.write("one", at: first)
         // The second node stays down until both copies are taken. Otherwise the newer copy could record a later lease
-        // number of that node, which would rightly be found to be behind.
+        // number for that node, and its restored disk would be detected as outdated.
         try await second.stop(keepingData: true)
         let older = try self.copy(b)
         try await self.write("two", at: first, writes: .one)
