@@ -60,8 +60,9 @@ enum Torture {
             let result = await Result.catching { try await self.run(words, cluster) }
             var hasHeld = true
             if case .failure(let error) = result {
-                say("\(words.command): DOES NOT HOLD: \(error)")
+                // The cause comes last, because the summary of Tests/run shows only the end of the output.
                 cluster.printLogs()
+                say("\(words.command): DOES NOT HOLD: \(error)")
                 hasHeld = false
             }
             await cluster.end(keeping: words.isKept || (!hasHeld && words.number("lose", or: 0) == 0))

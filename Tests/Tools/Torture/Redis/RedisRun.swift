@@ -264,9 +264,7 @@ struct RedisRun {
         }
         say("  done/refused/unknown: " + figures.map { "\($0) \($1[0])/\($1[1])/\($1[2])" }.joined(separator: ", "))
         let verdict = Verdict(history)
-        for line in verdict.lines { say(line) }
         let findings = self.isStrict ? self.recorder.operations.check() : []
-        for finding in findings.prefix(Self.shownFindingsMax) { say("  BROKEN: \(finding)") }
         let failureCount = verdict.breaches.count + findings.count
         let directory = self.cluster.directory
         if self.isKept || failureCount > 0 {
@@ -274,7 +272,9 @@ struct RedisRun {
             let operations = self.recorder.operations.text
             try operations.write(toFile: directory + "/operations.txt", atomically: false, encoding: .utf8)
         }
-        try demand(failureCount == 0, "\(failureCount) checks failed; seed \(self.seed), histories in \(directory)")
+        let details = verdict.lines + findings.prefix(Self.shownFindingsMax).map { "  BROKEN: \($0)" }
+        let summary = "\(failureCount) checks failed; seed \(self.seed), histories in \(directory)"
+        try demand(failureCount == 0, ([summary] + details).joined(separator: "\n"))
         for (verb, counts) in figures { try demand(counts[0] > 0, "no '\(verb)' was acknowledged, so none was judged") }
     }
 }

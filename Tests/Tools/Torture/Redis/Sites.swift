@@ -103,10 +103,10 @@ struct Sites {
 
     private func judge(_ history: History) throws {
         let verdict = Verdict(history)
-        for line in verdict.lines { say(line) }
         let file = self.cluster.directory + "/history.txt"
         try history.text.write(toFile: file, atomically: false, encoding: .utf8)
-        try demand(verdict.breaches.isEmpty, "\(verdict.breaches.count) promises are broken; \(file)")
+        let summary = "\(verdict.breaches.count) promises are broken; \(file)"
+        try demand(verdict.breaches.isEmpty, ([summary] + verdict.lines).joined(separator: "\n"))
         let taken = history.events.count { $0.verb == .remove }
         let unknown = history.events.count { $0.outcome == .unknown }
         say("  \(history.events.count) events, \(taken) items taken, \(unknown) outcomes unknown")
