@@ -47,8 +47,12 @@ struct OrderSearch {
     /// The amount by which an operation with an unknown outcome lowers a prefix's score. A completed operation raises
     /// the score by 1. The value affects only the speed of the search.
     private static let unknownPenalty = 4
+    /// The penalty for a push or pop that contradicts `ObservedLists`. Such a prefix is not discarded, so the verdict
+    /// does not depend on that type, and the search can still reach an incorrect reply and report it.
+    private static let contradictionPenalty = 16
 
     private let plan: SearchPlan
+    private let lists: ObservedLists
     private var prefixes: [Prefix] = []
     private var queue = Heap<Extension>()
     /// For each position, the minimal `Prefix.spent` sets with which it was reached.
@@ -61,6 +65,7 @@ struct OrderSearch {
 
     init(_ group: KeyGroup) {
         self.plan = SearchPlan(group)
+        self.lists = ObservedLists(group.operations)
         self.visit(Prefix(position: Position(values: self.plan.initialValues)))
     }
 
@@ -119,6 +124,9 @@ struct OrderSearch {
         }
         if !completed.fences.isEmpty { successor.spent.formUnion(completed.fences) }
         successor.score += 1
+        if self.lists.contradictsPush(in: completed.steps, leaving: successor.position.values) {
+            successor.score -= Self.contradictionPenalty
+        }
         return successor
     }
 
@@ -129,9 +137,14 @@ struct OrderSearch {
             guard let member else { continue }
             self.stepCount += 1
             var successor = prefix
-            guard Self.apply(unknown.steps, to: &successor.position.values) != nil else { continue }
+            guard let results = Self.apply(unknown.steps, to: &successor.position.values) else { continue }
             successor.spent.insert(member.number)
             successor.score -= Self.unknownPenalty
+            if self.lists.contradictsPush(in: unknown.steps, leaving: successor.position.values)
+                || self.lists.contradictsUnknownPop(in: unknown.steps, results: results)
+            {
+                successor.score -= Self.contradictionPenalty
+            }
             self.visit(successor)
         }
     }

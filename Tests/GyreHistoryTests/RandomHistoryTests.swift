@@ -48,6 +48,14 @@ import Testing
         }
     }
 
+    /// Without `ObservedLists`, each of these histories needs more than a million steps.
+    @Test(arguments: [0, 1, 2] as [UInt64])
+    func contendedListIsDecidedQuickly(seed: UInt64) {
+        var generator = RandomHistory(.list, concurrency: 16, unknownPercent: 5, seed: seed)
+        let findings = HistoryChecker(stepsMax: 100_000).check(generator.generate(count: 300))
+        #expect(findings.map(\.description) == [])
+    }
+
     /// Moves an operation in time or changes its outcome, which may or may not make the history incorrect.
     private static func disturb(_ history: inout [HistoryOperation], using random: inout SeededRandom) {
         let index = Int(random.below(UInt64(history.count)))
