@@ -226,8 +226,11 @@ debug_build() {
     SWIFT_EXEC=$place/bin/swiftc CC=$project_root/Tests/Tools/compilers/clang swift_build -Xlinker "-L$place/empty" "$@"
 }
 
-# The programs of step `build`.
-torture() { .build/debug/gyre-torture "$@"; }
+# Runs the gyre-torture of step `build`. The subshell reserves ports for its nodes until it ends.
+torture() (
+    take_ports
+    .build/debug/gyre-torture "$@"
+)
 
 # The name of a Swift test that bounds a latency begins with `timed`, because Swift Testing cannot select tests by tag.
 # shellcheck disable=SC2034 # The steps read it.

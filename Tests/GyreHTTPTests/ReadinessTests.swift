@@ -31,7 +31,8 @@ struct ReadinessTests {
     @Test("lets nobody in while its address is tried")
     func trialAcceptsNobody() async throws {
         // Below the ports that connections begin at, or one of them could meet itself.
-        let candidates = (0..<100).map { _ in PeerAddress(host: "127.0.0.1", port: .random(in: 15_000..<30_000)) }
+        // Other tests reserve the ports from 20,000 on.
+        let candidates = (0..<100).map { _ in PeerAddress(host: "127.0.0.1", port: .random(in: 15_000..<20_000)) }
         let address = try #require(candidates.first { (try? HTTPListener.check($0)) != nil })
         let trials = Task.detached { for _ in 0..<5_000 { try HTTPListener.check(address) } }
         let accepted = try await blocking { (0..<5_000).count { _ in (try? RawHTTP(port: address.port)) != nil } }

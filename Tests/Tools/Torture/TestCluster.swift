@@ -223,14 +223,14 @@ final class TestCluster {
         }
     }
 
-    /// Ports that nobody listens on, below those that the system gives to outgoing connections: a node that is down for
-    /// a moment must find its port free again.
+    /// Returns unused ports that no other test can take while a node is down. They come from the block that
+    /// `take_ports` in Tests/lib.sh has reserved, or else from between those blocks and the ephemeral ports.
     private static func freePorts(_ count: Int) throws -> [UInt16] {
-        var ports: [UInt16] = []
-        for _ in 0..<1_000 where ports.count < count {
-            let port = UInt16.random(in: 20_000...32_000)
-            if !ports.contains(port), self.isFree(port) { ports.append(port) }
-        }
+        let blockStart = ProcessInfo.processInfo.environment["GYRE_CLUSTER_PORT"].flatMap { UInt16($0) }
+        let candidates: [UInt16] =
+            blockStart.map { Array(($0...UInt16.max).prefix(50)) }
+            ?? (30_000..<32_000).shuffled()
+        let ports = Array(candidates.filter(self.isFree).prefix(count))
         try demand(ports.count == count, "no free ports on 127.0.0.1")
         return ports
     }
@@ -239,6 +239,9 @@ final class TestCluster {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
+        // A node can listen on a port whose earlier connections are still in TIME_WAIT.
+        var isEnabled: Int32 = 1
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isEnabled, socklen_t(MemoryLayout<Int32>.size))
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = port.bigEndian
