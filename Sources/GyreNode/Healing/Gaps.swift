@@ -12,6 +12,8 @@ protocol GapHost: NodeContext, ~Copyable {
     var ringGeneration: UInt64 { get }
     /// Whether no ring change is in progress.
     var isRingStable: Bool { get }
+    /// Whether a leaving node has stopped serving clients, but has not been removed yet.
+    var isAwaitingRemoval: Bool { get }
     /// Whether a checkpoint is being stored, which includes the document `gaps`.
     var isCheckpointing: Bool { get }
     /// How many more heals may begin now.
@@ -212,10 +214,12 @@ final class Gaps<Host: GapHost & ~Copyable> {
                 host.compareAllPartitions()
             }
             self.checkCorruptKeys(&host)
-            // Recovered records would be counted twice if they were logged on top of the trees from before the loss.
-            if !self.needsCheckpoint {
-                for partition in self.partitionsWithGaps { self.continueGap(partition, &host) }
-            }
+        }
+        // A node that awaits its removal may still receive a record, which it cannot hand over from a gap.
+        let closesGaps = !host.isNoMember || host.isAwaitingRemoval
+        // Recovered records would be counted twice if they were logged on top of the trees from before the loss.
+        if closesGaps, !self.needsCheckpoint {
+            for partition in self.partitionsWithGaps { self.continueGap(partition, &host) }
         }
         self.storeIfDue(&host)
     }

@@ -7,6 +7,7 @@ import GyreStorage
 
 extension Node: GapHost {
     var isRingStable: Bool { self.stableRing != nil }
+    var isAwaitingRemoval: Bool { self.ringChange.isClosed && !self.isBanned && !self.draining }
     var isCheckpointing: Bool { self.checkpoints.isRunning }
     var freeHeals: Int { self.options.healsMax - self.heals.count }
 

@@ -9,6 +9,7 @@ import Testing
 
 extension FakeHost: GapHost {
     var isRingStable: Bool { true }
+    var isAwaitingRemoval: Bool { false }
     var isCheckpointing: Bool { false }
     var freeHeals: Int { 1 }
 
