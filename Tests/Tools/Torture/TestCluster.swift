@@ -223,8 +223,8 @@ final class TestCluster {
         }
     }
 
-    /// Returns unused ports that no other test can take while a node is down. They come from the block that
-    /// `take_ports` in Tests/lib.sh has reserved, or else from between those blocks and the ephemeral ports.
+    /// Returns unused ports from the block that `take_ports` in Tests/lib.sh has reserved, so that no other step takes
+    /// one while its node is down. Without a block, the ports are random and unreserved, and concurrent runs can collide.
     private static func freePorts(_ count: Int) throws -> [UInt16] {
         let blockStart = ProcessInfo.processInfo.environment["GYRE_CLUSTER_PORT"].flatMap { UInt16($0) }
         let candidates: [UInt16] =
