@@ -148,7 +148,6 @@ let package = Package(
         module("GyreCut", ["GyreBase", "GyreCausality", "GyreMerkle", "GyreMessages", "GyreStorage", nioCore]),
         module("GyreData", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
         module("GyreRedis", ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", nioCore, realModule]),
-        module("GyreHistory", ["GyreBase", bitSet, heap]),
         module("GyreInquiries", ["GyreBase", "GyreMessages", nioCore]),
         module("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
         module(
@@ -215,19 +214,11 @@ let package = Package(
                 .embedInCode("StatusPage/\($0)")
             }
         ),
-        module(
-            "GyreSimulator",
-            [
-                "GyreBase", "GyreCausality", "GyreCut", "GyreMerkle", "GyreRing", "GyreMembership", "GyreMessages",
-                "GyreStorage", "GyreNode",
-                "GyreWire", "GyreData", "GyreRedis", "GyreHistory", nioCore, bitSet, heap,
-            ]
-        ),
         .executableTarget(
             name: "gyre",
             dependencies: [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
-                "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreSimulator", "GyreBackup", "GyreSecurity",
+                "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreBackup", "GyreSecurity",
                 "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis", "GyreS3",
                 "CArguments", "CPriority", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments, configuration,
                 histogram, lifecycle,
@@ -255,6 +246,20 @@ let package = Package(
             path: "Benchmarks/Micro",
             swiftSettings: settings
         ),
+
+        // The simulator, with its injected bugs, and the linearizability checker. Never installed.
+        support("GyreHistory", ["GyreBase", bitSet, heap]),
+        support(
+            "GyreSimulator",
+            [
+                "GyreBase", "GyreCausality", "GyreCut", "GyreMerkle", "GyreRing", "GyreMembership", "GyreMessages",
+                "GyreStorage", "GyreNode", "GyreWire", "GyreData", "GyreRedis", "GyreHistory", nioCore, bitSet, heap,
+            ]
+        ),
+        .executableTarget(
+            name: "gyre-simulate",
+            dependencies: ["GyreBase", "GyreReports", "GyreSimulator", "GyreSystem", arguments],
+            path: "Tests/Tools/Simulate", swiftSettings: settings),
 
         tests("GyreBaseTests", ["GyreBase", nioCore]),
         tests("GyreCausalityTests", ["GyreBase", "GyreCausality", "TestSize", nioCore]),

@@ -8,6 +8,8 @@ gyre=${GYRE_BINARY:+$(realpath --canonicalize-missing --no-symlinks "$GYRE_BINAR
 cd -P "$(dirname "${BASH_SOURCE[0]}")/.."
 # The release binary, since its speed is part of what is promised.
 gyre=${gyre:-$PWD/.build/release/gyre}
+# shellcheck disable=SC2034 # The steps read it.
+simulate=$PWD/.build/release/gyre-simulate
 home=$(mktemp --directory "${TMPDIR:-/tmp}/gyre-${step##*/}.XXXXXX")
 # The backtracer of a process that a test kills may hang, and would block the whole run.
 export GYRE_BINARY=$gyre GYRE_CLUSTER_HOME=$home SWIFT_BACKTRACE=enable=no

@@ -85,7 +85,7 @@ struct Gyre: AsyncParsableCommand {
             CommandGroup(
                 name: "Security",
                 subcommands: [UserCommand.self, AuthCommand.self, CertsCommand.self, AuditCommand.self]),
-            CommandGroup(name: "Testing", subcommands: [BenchCommand.self, SimulateCommand.self]),
+            CommandGroup(name: "Testing", subcommands: [BenchCommand.self]),
         ]
     )
 }

@@ -30,6 +30,15 @@ enum Command {
         }
     }
 
+    /// Runs `gyre-simulate` to its end.
+    static func simulate(_ arguments: [String]) async throws -> Outcome {
+        try await self.waiting {
+            let process = self.makeProcess(arguments)
+            process.executableURL = URL(fileURLWithPath: GyreProgram.simulatorPath)
+            return try self.runBlocking(process, input: Data())
+        }
+    }
+
     /// Runs a script of `sh` to its end, with the executable as `$GYRE`: for arguments that are no text.
     static func script(_ text: String) async throws -> Outcome {
         try await self.waiting {

@@ -7,7 +7,7 @@ struct CommandWordTests {
         "a mistyped command or option is answered with the one that was meant",
         arguments: [
             ("stauts", "did you mean 'gyre status'?"), ("gte k", "did you mean 'gyre get'?"),
-            ("stauts --json", "did you mean 'gyre status'?"), ("sim", "did you mean 'gyre simulate'?"),
+            ("stauts --json", "did you mean 'gyre status'?"), ("ben", "did you mean 'gyre bench'?"),
             ("bucket lst", "did you mean 'gyre bucket list'?"), ("bucket shwo b", "did you mean 'gyre bucket show'?"),
             ("get k --tiemout 5s", "Did you mean '--timeout'?"), ("put k v --time 5s", "Did you mean '--timeout'?"),
             ("status --wacth", "Did you mean '--watch'?"),

@@ -101,7 +101,7 @@ struct DataCommandTests {
         "files that cannot be read or written are said at once, as JSON too",
         arguments: [
             ["put", "k", "--file", "/none"], ["bench", "--ops", "1", "--compare", "/none"],
-            ["bench", "--ops", "1", "--out", "/none/result.json"], ["simulate", "--scenario", "/none"],
+            ["bench", "--ops", "1", "--out", "/none/result.json"],
         ])
     func filesAsJSON(_ arguments: [String]) async throws {
         let outcome = try await Command.run(arguments + ["--json"])

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("gyre simulate --scenario")
+@Suite("gyre-simulate --scenario")
 struct SimulateCommandTests {
     private static let story = """
         nodes a b c
@@ -15,7 +15,7 @@ struct SimulateCommandTests {
         let file = FileManager.default.temporaryDirectory.appendingPathComponent("gyre-story-\(UUID().uuidString)")
         try story.write(to: file, atomically: true, encoding: .utf8)
         defer { try? FileManager.default.removeItem(at: file) }
-        let outcome = try await Command.run(["simulate", "--scenario", file.path] + options)
+        let outcome = try await Command.simulate(["--scenario", file.path] + options)
         return (outcome, try String(contentsOf: file, encoding: .utf8))
     }
 
@@ -65,14 +65,14 @@ struct SimulateCommandTests {
             (["--trial", "other"], "must be one of"),
         ])
     func conflictingOptions(options: [String], message: String) async throws {
-        let outcome = try await Command.run(["simulate"] + options)
+        let outcome = try await Command.simulate(options)
         #expect(outcome.code != 0)
         #expect(outcome.error.contains(message), "\(outcome.error)")
     }
 
     @Test("a seed's document names its trace")
     func seed() async throws {
-        let outcome = try await Command.run(["simulate", "--seed", "3", "--time", "2s", "--json"])
+        let outcome = try await Command.simulate(["--seed", "3", "--time", "2s", "--json"])
         let document = try outcome.json
         #expect(outcome.code == 0 && document["passed"] as? Int == 1 && document["seeds"] as? Int == 1)
         #expect((document["trace_hash"] as? String)?.isEmpty == false)

@@ -27,9 +27,6 @@ struct TerminalTests {
             let put = ["put", "--bucket", evil, "--content-type", evil, "--timeout", "5s", "--", key, value]
             #expect(try await Command.run(put, environment: environment).code == 0)
         }
-        let scenario = Command.makePath()
-        try "nodes a\nput \(evil) via a\n".write(toFile: scenario, atomically: true, encoding: .utf8)
-        defer { try? FileManager.default.removeItem(atPath: scenario) }
         let here = ["--bucket", evil]
         let lines: [String: [[String]]] = [
             "serve": [
@@ -52,7 +49,6 @@ struct TerminalTests {
             "restore": [["/none/\(evil)"], ["/none", "--bucket", evil]],
             "replace": [["a\(evil)", "--with", evil]],
             "bench": [["--ops", "2", "--keys", "2", "--bucket", evil], ["--ops", "1", "--compare", "/none\(evil)"]],
-            "simulate": [["--scenario", scenario], ["--scenario", "/none/\(evil)"], ["--faults", evil]],
         ]
         let help = try await Command.run(["help"]).out.split(separator: "\n")
         let commands = help.drop { !$0.hasSuffix("SUBCOMMANDS:") }.dropFirst().filter {

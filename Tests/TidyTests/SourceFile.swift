@@ -16,13 +16,14 @@ struct SourceFile: Sendable {
         self.code = Self.split(path.hasSuffix(".swift") ? CodeMask.masked(text) : text)
     }
 
-    /// The directory below `Sources` or `Tests`; empty for other files.
+    /// The directory below `Sources`, `Tests` or `Tests/Support`; empty for other files.
     var module: String {
-        let parts = self.path.split(separator: "/")
-        return parts.count > 2 ? String(parts[1]) : ""
+        let parts = self.path.split(separator: "/").dropFirst(self.path.hasPrefix("Tests/Support/") ? 2 : 1)
+        return parts.count > 1 ? String(parts[parts.startIndex]) : ""
     }
 
-    var isSource: Bool { self.path.hasPrefix("Sources/") }
+    /// Whether the rules for sources apply. They include the simulator, which must be as pure as the code that it runs.
+    var isSource: Bool { self.path.hasPrefix("Sources/") || Arrows.pure.contains(self.module) }
     var name: String { self.path.split(separator: "/").last.map(String.init) ?? self.path }
 
     private static func split(_ text: String) -> [String] {
@@ -36,8 +37,9 @@ enum Project {
     static let root = URL(fileURLWithPath: #filePath)
         .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
-    static let sources = files(below: "Sources", extension: "swift")
-    static let tests = files(below: "Tests", extension: "swift")
+    private static let swiftFiles = ["Sources", "Tests"].flatMap { files(below: $0, extension: "swift") }
+    static let sources = swiftFiles.filter(\.isSource)
+    static let tests = swiftFiles.filter { !$0.isSource }
     /// Every page that a newcomer may be sent to.
     static let pages =
         files(below: "docs", extension: "md")

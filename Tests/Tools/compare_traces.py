@@ -1,6 +1,6 @@
 """Compares the simulator's trace hashes of two builds on 300 fixed runs. Equal hashes show that a change kept the behavior.
 
-usage: python3 Tests/Tools/compare_traces.py OLD_BINARY NEW_BINARY
+usage: python3 Tests/Tools/compare_traces.py OLD_SIMULATOR NEW_SIMULATOR
 
 The hashes of a binary are saved beside it, in BINARY.traces, and are reused until the binary changes.
 """
@@ -44,7 +44,7 @@ def runs():
         options = GROUPS[seed // RUNS_PER_GROUP]
         # The other groups choose their own clusters.
         nodes = f" --nodes {seed % 7 + 1}" if options.startswith("--faults") and "addresses" not in options else ""
-        yield f"simulate --seed {seed} --time 6s {options}{nodes}"
+        yield f"--seed {seed} --time 6s {options}{nodes}"
 
 
 def simulate(binary, run):
@@ -72,7 +72,7 @@ def main():
     old, new = (hashes(Path(name).absolute()) for name in sys.argv[1:])
     differing = [run for run in old if old[run] != new[run]]
     for run in differing:
-        print(f"differs: gyre {run}")
+        print(f"differs: gyre-simulate {run}")
     print(f"{len(old) - len(differing)} of {len(old)} traces are equal")
     sys.exit(1 if differing else 0)
 

@@ -6,6 +6,9 @@ package enum GyreProgram {
     package static let builtPath = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
         .deletingLastPathComponent().appendingPathComponent("gyre").path
 
+    /// The `gyre-simulate` of the same build as the running test program.
+    package static let simulatorPath = builtPath + "-simulate"
+
     /// `GYRE_BINARY` if it is set, and otherwise `builtPath`.
     package static let path = ProcessInfo.processInfo.environment["GYRE_BINARY"] ?? builtPath
 

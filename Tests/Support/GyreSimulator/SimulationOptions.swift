@@ -1,7 +1,7 @@
 package import GyreBase
 package import GyreNode
 
-/// A family of faults that a run may draw from; the names are those of `gyre simulate --faults`.
+/// A family of faults that a run may draw from; the names are those of `gyre-simulate --faults`.
 ///
 /// To add a fault, add a case to `FaultClass`, inject it in `SimWorld.strike` (which `SimWorld.onFault` calls), and end
 /// it in `heal`. If it lasts on one machine, make it a case of `Sickness`.
@@ -55,7 +55,7 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// The behavior of a run's clients. The names are those of `gyre simulate --workload`.
+/// The behavior of a run's clients. The names are those of `gyre-simulate --workload`.
 package enum WorkloadKind: String, Hashable, Sendable, CaseIterable {
     /// Puts, gets and deletes with any quorums, and in some runs listings, races, users and Redis commands.
     case mixed

@@ -1,9 +1,7 @@
 import ArgumentParser
-import GyreBackup
 import GyreSimulator
-import GyreSystem
 
-/// `gyre simulate --trial`: simulates a cluster with default settings, and checks its measurements against targets.
+/// `gyre-simulate --trial`: simulates a cluster with default settings, and checks its measurements against targets.
 extension SimulateCommand {
     private static let messageTrial = "messages"
     private static let allSickNodeTrials = "sick-nodes"
@@ -34,9 +32,9 @@ extension SimulateCommand {
     func runTrial(_ name: String) throws {
         var failureCount = 0
         func show(_ report: TrialReport, title: String) {
-            StandardStreams.writeLine("\(title): \(report.failures.isEmpty ? "passed" : "FAILED")")
-            for line in report.lines { StandardStreams.writeLine("  \(line)") }
-            for failure in report.failures { StandardStreams.writeLine("  missed: \(failure)") }
+            Output.writeLine("\(title): \(report.failures.isEmpty ? "passed" : "FAILED")")
+            for line in report.lines { Output.writeLine("  \(line)") }
+            for failure in report.failures { Output.writeLine("  missed: \(failure)") }
             failureCount += report.failures.count
         }
         for seed in self.seed..<self.seed + self.seeds {

@@ -14,7 +14,7 @@ import GyreMembership
 ///
 /// If all nodes have the same fault, none may shed its clients, and all must recover.
 package struct SickNodeTrial: Sendable {
-    /// The name for `gyre simulate --trial`.
+    /// The name for `gyre-simulate --trial`.
     package let name: String
     let sickness: Sickness
     /// The fault that the last node must report. Nil if all nodes are sick, in which case none may direct its clients

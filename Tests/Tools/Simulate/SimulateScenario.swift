@@ -1,33 +1,32 @@
 import ArgumentParser
-import Glibc
-import GyreBackup
+import FoundationEssentials
 import GyreReports
 import GyreSimulator
 import GyreSystem
 
-/// `gyre simulate --scenario`: runs one scenario and compares its results with the expected results in the file.
+/// `gyre-simulate --scenario`: runs one scenario and compares its results with the expected results in the file.
 extension SimulateCommand {
     /// Runs the scenario in the file at `path`. With `--rewrite`, writes the actual results back to the file.
     ///
-    /// - Throws: `ExitCode` 1 if a result differs or an invariant was violated, and `CommandFailure` for other errors.
+    /// - Throws: `ExitCode` 1 if a result differs or an invariant was violated, and `ValidationError` if the file is not a scenario.
     func play(_ path: String) throws {
         let outcome = ScenarioRunner.run(try Self.read(path))
         if self.rewrite { try AtomicFile.replace(path, with: Array(outcome.text.utf8)) }
         if self.json {
-            StandardStreams.writeLine(Self.document(path, outcome, isRewritten: self.rewrite).line)
+            Output.writeLine(Self.document(path, outcome, isRewritten: self.rewrite).line)
         } else {
             if let violation = outcome.violation {
-                StandardStreams.writeLine("\(path): violated an invariant: \(violation)")
+                Output.writeLine("\(path): violated an invariant: \(violation)")
             }
             if self.rewrite {
-                StandardStreams.writeLine(
+                Output.writeLine(
                     outcome.difference == nil ? "\(path): unchanged" : "\(path): rewritten; review the changes")
             } else if let difference = outcome.difference {
-                StandardStreams.write(lines: "\(path), \(difference)")
-                StandardStreams.writeLine(
-                    "  to accept the new results, run: gyre simulate --scenario \(path) --rewrite")
+                Output.writeLine("\(path), \(difference)")
+                Output.writeLine(
+                    "  to accept the new results, run: gyre-simulate --scenario \(path) --rewrite")
             } else {
-                StandardStreams.writeLine("\(path): all results are as expected")
+                Output.writeLine("\(path): all results are as expected")
             }
         }
         if outcome.violation != nil || (outcome.difference != nil && !self.rewrite) { throw ExitCode(1) }
@@ -42,26 +41,26 @@ extension SimulateCommand {
             found = try CrashSweep(scenario, crashing: name, losingPower: self.power)
         } catch {
             if self.json {
-                StandardStreams.writeLine(self.document(path, name, nil, brokenBefore: error).line)
+                Output.writeLine(self.document(path, name, nil, brokenBefore: error).line)
             } else {
-                StandardStreams.writeLine("\(path): violated an invariant before any crash: \(error)")
+                Output.writeLine("\(path): violated an invariant before any crash: \(error)")
             }
             throw ExitCode(1)
         }
         guard let sweep = found else {
-            throw CommandFailure(
-                .usage, "\(path) has no node named \(name), or that node does nothing during the last 'run' line")
+            throw ValidationError(
+                "\(path) has no node named \(name), or that node does nothing during the last 'run' line")
         }
         if self.json {
-            StandardStreams.writeLine(self.document(path, name, sweep).line)
+            Output.writeLine(self.document(path, name, sweep).line)
         } else {
             for failure in sweep.failures {
-                StandardStreams.writeLine(
+                Output.writeLine(
                     "\(path): crashing \(name) at step \(failure.step) violated an invariant: \(failure.violation)"
                 )
             }
             let how = self.power ? "lost power" : "was killed"
-            StandardStreams.writeLine(
+            Output.writeLine(
                 "\(path): \(name) \(how) at each of \(countText(sweep.steps, "step")); "
                     + "\(countText(sweep.failures.count, "run")) violated an invariant"
             )
@@ -103,18 +102,11 @@ extension SimulateCommand {
 
     private static func read(_ path: String) throws -> Scenario {
         let text = try Self.readText(path)
-        do { return try Scenario(parsing: text) } catch { throw CommandFailure(.usage, "\(path), \(error)") }
+        do { return try Scenario(parsing: text) } catch { throw ValidationError("\(path), \(error)") }
     }
 
     /// Reads a scenario or schedule file.
     static func readText(_ path: String) throws -> String {
-        let bytes: [UInt8]
-        do { bytes = try StandardStreams.readText(path, bytesMax: Scenario.bytesMax) } catch {
-            throw CommandFailure(.inputOutput, "\(error)")
-        }
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw CommandFailure(.usage, "\(path) is not UTF-8 text")
-        }
-        return text
+        try String(contentsOfFile: path, encoding: .utf8)
     }
 }

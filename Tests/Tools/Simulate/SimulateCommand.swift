@@ -1,13 +1,13 @@
 import ArgumentParser
-import GyreBackup
 import GyreBase
 import GyreReports
 import GyreSimulator
 
-/// `gyre simulate`: runs whole clusters in virtual time with injected faults, and checks their invariants.
+/// `gyre-simulate`: runs whole clusters in virtual time with injected faults, and checks their invariants.
+@main
 struct SimulateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "simulate",
+        commandName: "gyre-simulate",
         abstract: "Test Gyre's guarantees in a deterministic simulation with injected faults.",
         discussion: """
             Runs whole clusters in virtual time inside this process, without using the network or real disks. A \
@@ -60,8 +60,7 @@ struct SimulateCommand: AsyncParsableCommand {
     var format: UInt16?
 
     @Option(
-        help: "Run the scenario in this text file instead of random runs.", completion: .file(),
-        transform: HomePath.expanded)
+        help: "Run the scenario in this text file instead of random runs.", completion: .file())
     var scenario: String?
 
     @Flag(help: "With --scenario: replace the expected results in the file with the actual results.")
@@ -191,19 +190,15 @@ struct SimulateCommand: AsyncParsableCommand {
     func run() async throws {
         Invariants.enable { failure in
             let run = Self.currentSeed.map { "seed \($0)" } ?? self.trial.map { "the trial \($0)" } ?? "the scenario"
-            StandardStreams.writeError("\(run) violated an invariant at \(failure)")
+            Output.writeError("\(run) violated an invariant at \(failure)")
         }
         if let trial = self.trial { return try self.runTrial(trial) }
         if let path = self.scenario {
-            return try await reportingFailures(json: self.json) {
-                guard let node = self.crash else { return try self.play(path) }
-                try self.sweep(path, crashing: node)
-            }
+            guard let node = self.crash else { return try self.play(path) }
+            return try self.sweep(path, crashing: node)
         }
         if let path = self.schedule {
-            return try await reportingFailures(json: false) {
-                try self.runSchedule(path, options: try self.options(for: self.seed))
-            }
+            return try self.runSchedule(path, options: try self.options(for: self.seed))
         }
         let clock = ContinuousClock()
         let start = clock.now
@@ -212,7 +207,7 @@ struct SimulateCommand: AsyncParsableCommand {
         let elapsed = clock.now - start
         let seconds = Double(elapsed.components.seconds) + Double(elapsed.components.attoseconds) / 1e18
         if self.json {
-            StandardStreams.writeLine(self.document(batch, seconds: seconds).line)
+            Output.writeLine(self.document(batch, seconds: seconds).line)
         } else {
             self.report(batch, of: first, seconds: seconds)
         }
@@ -240,7 +235,7 @@ struct SimulateCommand: AsyncParsableCommand {
                         var options = first
                         options.seed += offset
                         let result = Self.$currentSeed.withValue(options.seed) {
-                            Simulation.run(options) { StandardStreams.writeLine($0) }
+                            Simulation.run(options) { Output.writeLine($0) }
                         }
                         outcome.total.add(result)
                         outcome.last = result
@@ -332,7 +327,7 @@ struct SimulateCommand: AsyncParsableCommand {
     // MARK: - Reporting
 
     private func replay(_ result: SimulationResult) -> String {
-        var words = ["gyre simulate --seed \(result.seed) --time \(self.time) --faults \(self.faults)"]
+        var words = ["gyre-simulate --seed \(result.seed) --time \(self.time) --faults \(self.faults)"]
         if self.workload != WorkloadKind.mixed.rawValue { words.append("--workload \(self.workload)") }
         if let nodes = self.nodes { words.append("--nodes \(nodes)") }
         if let format = self.format { words.append("--format \(format)") }
@@ -344,33 +339,33 @@ struct SimulateCommand: AsyncParsableCommand {
     private func report(_ outcome: Outcome, of options: SimulationOptions, seconds: Double) {
         let batch = outcome.total
         for result in batch.failed {
-            StandardStreams.writeLine(
+            Output.writeLine(
                 "seed \(result.seed) violated an invariant: \(result.violation?.description ?? "")")
-            StandardStreams.writeLine("  \(result.plan), trace hash \(result.traceHash)")
-            StandardStreams.writeLine("  replay: \(self.replay(result))")
+            Output.writeLine("  \(result.plan), trace hash \(result.traceHash)")
+            Output.writeLine("  replay: \(self.replay(result))")
         }
         if self.seeds == 1, let result = outcome.last {
-            StandardStreams.writeLine("\(result.plan)")
-            StandardStreams.writeLine("trace hash \(result.traceHash)")
+            Output.writeLine("\(result.plan)")
+            Output.writeLine("trace hash \(result.traceHash)")
         }
         let tenths = Int(seconds * 10)
-        StandardStreams.writeLine(
+        Output.writeLine(
             "\(countText(self.seeds, "seed")): \(batch.passed) passed, \(batch.failed.count) failed; "
                 + "\(batch.virtualSeconds) virtual seconds, \(batch.events) events in \(tenths / 10).\(tenths % 10) s"
         )
-        if options.workload == .strict { StandardStreams.writeLine(Self.checkedOperations(batch)) }
+        if options.workload == .strict { Output.writeLine(Self.checkedOperations(batch)) }
         let unmetMarks = batch.unmetMarks(of: options)
         if self.seeds >= 100, self.regions == 1, !unmetMarks.isEmpty {
-            StandardStreams.writeLine("cases not covered: \(unmetMarks.map(\.rawValue).joined(separator: ", "))")
+            Output.writeLine("cases not covered: \(unmetMarks.map(\.rawValue).joined(separator: ", "))")
         }
         if self.seeds >= 100, self.regions == 1, self.faults == "all" || self.faults.contains("membership") {
             let (unmet, uncrashed) = (batch.unmetSteps, batch.uncrashedSteps)
-            StandardStreams.writeLine(
+            Output.writeLine(
                 "ring change steps not covered: \(unmet.isEmpty ? "none" : unmet.joined(separator: ", "))")
-            StandardStreams.writeLine(
+            Output.writeLine(
                 "ring change steps without a crash: \(uncrashed.isEmpty ? "none" : uncrashed.joined(separator: ", "))")
             let uncanceled = batch.uncanceledSteps.isEmpty ? "none" : batch.uncanceledSteps.joined(separator: ", ")
-            StandardStreams.writeLine("ring change steps without a cancellation: \(uncanceled)")
+            Output.writeLine("ring change steps without a cancellation: \(uncanceled)")
         }
     }
 
